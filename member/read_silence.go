@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -17,8 +18,15 @@ func (op *operation) readAndDecide(ctx context.Context, fresh bool) (*decision, 
 		d.act = decide.AwaitResponses(d.act, op.ask.Unfinished())
 	}
 	delayed := op.ask.Delayed()
-	if delayed != nil && errors.Is(err, context.DeadlineExceeded) && (op.goal.Stepping() || !op.wait.active()) {
-		op.wait.because(d.act.Member, delayed.WithHint(), forCluster) // for the error, and for the next Step
+	timedOut := errors.Is(cmp.Or(err, ctx.Err()), context.DeadlineExceeded)
+	if delayed != nil && timedOut && (op.goal.Stepping() || !op.wait.active()) {
+		// The port has used the time. Any other reason to wait may only result from the interrupted requests.
+		switch {
+		case err != nil:
+			op.wait.because(d.act.Member, delayed.WithHint(), forCluster) // for the error, and for the next Step
+		case d.act.Do == DoWait:
+			d.act = decide.WaitFor(d.act.Member, delayed.WithHint())
+		}
 	}
 	if err == nil && (d.act.Writes() || d.act.Do == DoDone) {
 		for _, port := range op.ask.ClosedPorts() {

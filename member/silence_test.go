@@ -191,6 +191,27 @@ func TestShortStepsBesideSilentPeerAndHTTPPortsFinishOrNameTheirDeadline(t *test
 	}
 }
 
+func TestStepWhoseDeadlineEndsLastReadBlamesClosedPortInsteadOfLearner(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		id := addStandby(t, fake, joinerName, newPeerURL)
+		fake.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 2, Hang: true})
+		fake.FaultAll(clustertest.OpRead, clustertest.Fault{At: id, Slow: 100 * time.Millisecond})
+		config := member.Config{MayPromote: func(ctx context.Context, _ cluster.Member) error {
+			deadline, _ := ctx.Deadline()
+			time.Sleep(time.Until(deadline) - 50*time.Millisecond) // leaves too little time for the read
+			return nil
+		}}
+		_, err := stepsWithin(t, 5*time.Second, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+			did, err := learner.PromoteStep(ctx, fake, id, config, m)
+			assert.Contains(t, did.Text, "the client port of member 2")
+			return did, err
+		})
+		require.ErrorIs(t, err, member.ErrNotDone)
+		assert.ErrorContains(t, err, "the Step's deadline of 5s")
+		assert.Zero(t, fake.Count(clustertest.OpPromote))
+	})
+}
+
 // The survey before the start has only a part of the Step's time, which suffices for a distant voter.
 func TestShortStepStartsNoLearnerIfSlowPeerPortsRejectThisHost(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
