@@ -11,7 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -125,6 +127,23 @@ func TestJoinFailsIfTooSmallQuotaAppearsAfterPromotion(t *testing.T) {
 		statusHasQuota := strings.HasSuffix(t.Name(), "3.6.18")
 		assert.Equal(t, statusHasQuota, fake.Count(clustertest.OpPromote) == 0, err)
 	})
+}
+
+// A read of the cluster does not wait for a learner's status, so the checks before the promotion get the first one.
+func TestLearnerWithTooSmallQuotaIsNotPromotedIfItsFirstStatusIsLate(t *testing.T) {
+	for _, voters := range []cluster.ID{1, 3} { // the checks ask the client port for different reasons
+		withVoters(t, voters, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.SetVersion(0, "3.6.18")
+			fake.Host(newPeerURL).SetQuota(50 << 20)
+			id := addStandby(t, fake, joinerName, newPeerURL)
+			fake.SetDatabase(100 << 20)
+			fake.Deny(clustertest.OpMetrics, errors.New("connection refused"))
+			fake.FaultNext(clustertest.OpStatus, clustertest.Fault{At: id, Slow: 1500 * time.Millisecond})
+			_, err := learner.Promote(ctx, fake, id, member.Config{})
+			require.ErrorIs(t, err, member.ErrQuota, voters)
+			assert.Zero(t, fake.Count(clustertest.OpPromote), voters)
+		})
+	}
 }
 
 func TestJoinOfEstablishedVoterOnlyWarnsOfItsNoSpaceAlarm(t *testing.T) {
