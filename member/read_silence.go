@@ -20,11 +20,11 @@ func (op *operation) readAndDecide(ctx context.Context, fresh bool) (*decision, 
 	delayed := op.ask.Delayed()
 	timedOut := errors.Is(cmp.Or(err, ctx.Err()), context.DeadlineExceeded)
 	if delayed != nil && timedOut && (op.goal.Stepping() || !op.wait.active()) {
-		// The port has used the time. Any other reason to wait may only result from the interrupted requests.
 		switch {
 		case err != nil:
 			op.wait.because(d.act.Member, delayed.WithHint(), forCluster) // for the error, and for the next Step
-		case d.act.Do == DoWait:
+		case d.act.Do == DoWait && len(op.ask.ClosedPorts()) > 0:
+			// A closed port has used the time, so the other reason may only result from an interrupted request.
 			d.act = decide.WaitFor(d.act.Member, delayed.WithHint())
 		}
 	}
