@@ -92,6 +92,14 @@ func TestCheckCompleteAcceptsLogThatEndsWithSnapshot(t *testing.T) {
 	assert.NoError(t, CheckComplete(t.Context(), dir, 500))
 }
 
+// With a large --max-request-bytes, etcd writes such an entry, and starts from it.
+func TestCheckCompleteAcceptsEntryAboveSizeOfSegmentUnlessItIsCut(t *testing.T) {
+	path := logShape{segments: 1, entriesEach: 1, entrySize: 65 << 20}.write(t)[0]
+	require.NoError(t, CheckComplete(t.Context(), filepath.Dir(path), 1))
+	require.NoError(t, os.Truncate(path, 64<<20))
+	assert.ErrorIs(t, CheckComplete(t.Context(), filepath.Dir(path), 1), ErrIncomplete)
+}
+
 func TestCheckCompleteTakesUnreadableFileForNoDamage(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink("nowhere", filepath.Join(dir, oldest)))

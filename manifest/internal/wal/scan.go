@@ -29,9 +29,9 @@ func scanFiles(ctx context.Context, paths []string, visit func(record)) (complet
 }
 
 // scanSegment calls visit for each record, whose data is valid only during that call. It returns
-// false at an incomplete or malformed record.
+// false at an incomplete or malformed record. Like etcd, it limits a record only by the rest of its file, because a large
+// --max-request-bytes allows entries above the size of a segment.
 func scanSegment(r io.Reader, visit func(record)) (complete bool) {
-	const maxFrame = 64 << 20 // the size of a segment
 	var header [8]byte
 	var frame bytes.Buffer
 	for {
@@ -39,8 +39,8 @@ func scanSegment(r io.Reader, visit func(record)) (complete bool) {
 			return errors.Is(err, io.EOF)
 		}
 		size, padding := frameSize(binary.LittleEndian.Uint64(header[:]))
-		if size == 0 || size > maxFrame {
-			return size == 0
+		if size == 0 {
+			return true
 		}
 		frame.Reset()
 		if _, err := io.CopyN(&frame, r, int64(size+padding)); err != nil {
