@@ -19,6 +19,12 @@ const inContainer = `ip netns add container
 	set -- nsenter --net=/run/netns/container unshare --mount "$@"
 `
 
+// dropPeerPortsOfOtherHosts follows inContainer.
+const dropPeerPortsOfOtherHosts = `ip netns exec container nft "table ip filter {
+		chain out { type filter hook output priority 0; ip daddr != $ADDRESS tcp dport 2380 drop; }
+	}"
+`
+
 // startEtcdInHostNetwork starts etcd outside the program's container, as a request to the host's supervisor would.
 func startEtcdInHostNetwork(p *program) error {
 	etcd := p.process("nsenter")

@@ -110,6 +110,18 @@ var table = []row{
 		},
 	},
 	{
+		// The firewall of the members admits only each other. Each call waits once for the ports, whatever their number.
+		name:    "caller in a container whose packets to the voters' peer ports are dropped",
+		needs:   requirement{"nftables", "nft 'table ip filter { chain out { type filter hook output priority 0; }; }'"},
+		host:    withMetricsOnAddress,
+		boot:    inContainer + dropPeerPortsOfOtherHosts,
+		program: startEtcdInHostNetwork,
+		warns: map[string]string{
+			"^(join|replace).*: the new server needs the voters' peer ports": "a firewall that also stops the new server looks the same",
+			"cannot make the checks that need the peer port":                 "these checks are skipped",
+		},
+	},
+	{
 		name:    "Debian's package whose unit the Spec replaces",
 		needs:   requirement{"the directory /lib/systemd", "test -d /lib/systemd"},
 		boot:    installDebianPackage,
