@@ -3,7 +3,9 @@ package member_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -225,4 +228,156 @@ func TestShortStepStartsNoLearnerIfSlowPeerPortsRejectThisHost(t *testing.T) {
 		assert.ErrorIs(t, err, cluster.ErrTLS)
 		assert.Zero(t, fake.Count(clustertest.OpStart))
 	})
+}
+
+// droppedPeerPorts is a caller whose packets to the peer ports of the first members are dropped.
+type droppedPeerPorts struct {
+	cluster.Client
+	members cluster.ID
+}
+
+func (d droppedPeerPorts) HashKeys(ctx context.Context, at cluster.Target, _ int64) (cluster.KeyHash, error) {
+	if at.ID <= d.members {
+		<-ctx.Done()
+	}
+	return cluster.KeyHash{Sum: 1, Revision: 50}, ctx.Err()
+}
+
+func (d droppedPeerPorts) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
+	if at.ID <= d.members {
+		<-ctx.Done()
+		return cluster.List{}, ctx.Err()
+	}
+	return d.Client.PeerMembers(ctx, at)
+}
+
+func joinerBehindFirewall(t *testing.T, fake *clustertest.Cluster) *learner.LearnerJoiner {
+	fake.Put(wrap.LogEntries)
+	time.Sleep(time.Minute)
+	client := droppedPeerPorts{&wrap.Revisions{Cluster: fake, Of: slices.Repeat([]int64{50}, 8)}, cluster.ID(len(fake.Members()))}
+	joiner, err := learner.NewJoiner(client, joinerName, member.Config{Start: fake.Start, MetricsURL: "http://10.0.0.9:2381", Observe: func(member.Event) {}})
+	require.NoError(t, err)
+	return joiner
+}
+
+func TestWaitForDroppedPeerPortsIsIndependentOfNumberOfVoters(t *testing.T) {
+	took := map[cluster.ID]time.Duration{}
+	for _, voters := range []cluster.ID{3, 7} {
+		withVoters(t, voters, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			joiner := joinerBehindFirewall(t, fake)
+			began := time.Now()
+			require.NoError(t, errorOf(joiner.Join(timeLimit(t, 5*time.Minute), newPeerURL)))
+			took[voters] = time.Since(began)
+		})
+	}
+	assert.Less(t, took[7], took[3]+5*time.Second)
+}
+
+func TestStepsOf30SecondsJoinFiveVotersWhosePeerPortsAreDropped(t *testing.T) {
+	for _, withMemory := range []bool{true, false} {
+		withVoters(t, 5, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			joiner := joinerBehindFirewall(t, fake)
+			_, err := stepsWithin(t, 30*time.Second, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+				if !withMemory {
+					m = member.Memory{}
+				}
+				return joiner.Step(ctx, newPeerURL, m)
+			})
+			require.NoError(t, err)
+			assert.Len(t, fake.LiveVoters(), 6)
+		})
+	}
+}
+
+// heldClientPort accepts connections to the client port of a learner, and holds them until opensAt.
+type heldClientPort struct {
+	*clustertest.Cluster
+	opensAt time.Time
+}
+
+func (h heldClientPort) hold(ctx context.Context, at cluster.Target) error {
+	if m, _ := h.Member(at.ID); !m.Learner {
+		return nil
+	}
+	select {
+	case <-ctx.Done():
+		return classify.OnOpenPort(ctx.Err())
+	case <-time.After(time.Until(h.opensAt)):
+		return nil
+	}
+}
+
+func (h heldClientPort) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
+	if err := h.hold(ctx, at); err != nil {
+		return cluster.Status{}, err
+	}
+	return h.Cluster.Status(ctx, at)
+}
+
+func (h heldClientPort) Read(ctx context.Context, at cluster.Target) (cluster.ReadAnswer, error) {
+	if onlyClientPort := len(at.PeerURLs) == 0; onlyClientPort {
+		if err := h.hold(ctx, at); err != nil {
+			return cluster.ReadAnswer{}, err
+		}
+	}
+	return h.Cluster.Read(ctx, at)
+}
+
+// etcd holds the connections until it has repeated its publish request, and a proxy can hold them until the promotion.
+func TestPromotionWaitsForLimitedTimeIfClientPortHoldsConnections(t *testing.T) {
+	const peerURL = "https://10.0.0.9:2380"
+	for name, tc := range map[string]struct{ opensAfter, deadline, atLeast, atMost time.Duration }{
+		"election timeout of 5 s": {15 * time.Second, time.Hour, 15 * time.Second, 25 * time.Second},
+		"proxy":                   {time.Hour, time.Hour, 30 * time.Second, 45 * time.Second},
+		"proxy, short deadline":   {time.Hour, 30 * time.Second, 15 * time.Second, 25 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clustertest.New("https://10.0.0.1:2380", "https://10.0.0.2:2380")
+			time.Sleep(time.Minute)
+			began := time.Now()
+			joiner, err := learner.NewJoiner(heldClientPort{fake, began.Add(tc.opensAfter)}, joinerName, member.Config{Start: fake.Start, Observe: func(member.Event) {}})
+			require.NoError(t, err)
+			require.NoError(t, errorOf(joiner.Join(timeLimit(t, tc.deadline), peerURL)), name)
+			assert.WithinRange(t, time.Now(), began.Add(tc.atLeast), began.Add(tc.atMost), name)
+		})
+	}
+}
+
+func TestStepsEndIfProxyHoldsConnectionsToClientPortOfLearner(t *testing.T) {
+	for _, withMemory := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clustertest.New("https://10.0.0.1:2380", "https://10.0.0.2:2380")
+			time.Sleep(time.Minute)
+			joiner, err := learner.NewJoiner(heldClientPort{fake, time.Now().Add(time.Hour)}, joinerName, member.Config{Start: fake.Start, Observe: func(member.Event) {}})
+			require.NoError(t, err)
+			_, err = stepsWithin(t, 30*time.Second, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+				if !withMemory {
+					m = member.Memory{}
+				}
+				return joiner.Step(ctx, "https://10.0.0.9:2380", m)
+			})
+			require.NoError(t, err)
+			assert.Len(t, fake.LiveVoters(), 3)
+		})
+	}
+}
+
+func TestRejoinWithoutLeadersMetricsIsRetryableOnlyAfterTimeouts(t *testing.T) {
+	for hint, fault := range map[string]clustertest.Fault{
+		"the leader may only be busy":           {Hang: true},
+		"allow access to the leader's /metrics": {Before: errors.New("403 Forbidden")},
+	} {
+		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			fake.HostOf(3).Wipe()
+			fake.FaultAll(clustertest.OpMetrics, fault)
+			joiner := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) { c.RejoinIfWiped = true })
+			err := errorOf(joiner.Join(timeLimit(t, 10*time.Minute), peerURL(3)))
+			require.ErrorIs(t, err, member.ErrDataLost)
+			assert.Contains(t, hintOf(t, err), hint)
+			assert.Equal(t, fault.Hang, member.Retryable(err), err)
+
+			fake.ClearFaults()
+			assert.NoError(t, errorOf(joiner.Join(timeLimit(t, 10*time.Minute), peerURL(3))))
+		})
+	}
 }
