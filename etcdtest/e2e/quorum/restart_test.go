@@ -287,3 +287,28 @@ func aroundRestart(afterStop, afterStart func()) func(*member.Config) {
 		c.Start = func(ctx context.Context, s member.StartSpec) error { defer afterStart(); return start(ctx, s) }
 	}
 }
+
+func TestLeaderIsNeitherRestartedNorRemovedWhileItsFollowersCannotReachEachOther(t *testing.T) {
+	r := newRollout(t, 3, etcdtest.WithLinks(), kit.LongElectionTimeout)
+	leader, followers := r.Leader(), kit.Followers(r.Cluster)
+	followers[0].Link().Cut(etcdtest.OnlyFrom(followers[1]))
+	followers[1].Link().Cut(etcdtest.OnlyFrom(followers[0]))
+	for _, s := range followers {
+		require.Eventually(t, func() bool {
+			connected, _ := s.Metric("etcd_network_active_peers")
+			return connected == 1
+		}, time.Minute, 100*time.Millisecond)
+	}
+
+	const apart = "report each other as disconnected"
+	impatient := func(c *member.Config) { c.StallTimeout = 3 * time.Second }
+	require.ErrorContains(t, r.restart(kit.Within(t, time.Minute), leader, nil, impatient), apart)
+	err := member.Remove(kit.Within(t, time.Minute), r.client, kit.IDOf(leader), member.Config{StallTimeout: 3 * time.Second})
+	require.ErrorContains(t, kit.RequireUnchangedError(t, err, member.ErrQuorumAtRisk), apart)
+	assert.Zero(t, r.stops.Load())
+	assert.Equal(t, leader.Name, r.Leader().Name)
+
+	t.Log("a follower may need its restart or its removal for the repair")
+	require.NoError(t, r.restart(kit.Within(t, time.Minute), followers[0], nil))
+	require.NoError(t, member.Remove(kit.Within(t, time.Minute), r.client, kit.IDOf(followers[0]), member.Config{}))
+}
