@@ -320,3 +320,54 @@ func TestRefusedReplaceByNameKeepsRecordOfAnotherCluster(t *testing.T) {
 		assert.Equal(t, saved, now)
 	})
 }
+
+func TestRepeatedReplaceByNameStartsOwnVoterThatQuorumNeeds(t *testing.T) {
+	withSpareHost(t, func(t *testing.T, h *spareHost) {
+		h.replaceUntil("m3", member.Removing)
+		for id := range cluster.ID(4) {
+			h.fake.Kill(id + 1)
+		}
+		time.Sleep(time.Minute)
+		h.fake.Restart(1)
+		h.fake.Restart(2)
+
+		require.NoError(t, h.replace("m3"))
+		h.requireVoters("m1", "m2", "new")
+		assert.NotContains(t, strings.Join(h.warnings, "\n"), "unfinished")
+	})
+}
+
+func TestReplaceByNameInClusterThatIsDownReportsExitOfOwnServer(t *testing.T) {
+	withSpareHost(t, func(t *testing.T, h *spareHost) {
+		h.replaceUntil("m3", member.Removing)
+		for id := range cluster.ID(4) {
+			h.fake.Kill(id + 1)
+		}
+		var exit *cluster.ExitError
+		err := h.replace("m3", func(c *member.Config) {
+			c.Start = func(context.Context, member.StartSpec) error {
+				exit = &cluster.ExitError{Code: 1, Ended: time.Now()}
+				return nil
+			}
+			c.Exited = func(context.Context) *cluster.ExitError { return exit }
+		})
+		assert.ErrorAs(t, err, new(*cluster.ExitError))
+	})
+}
+
+// The first call has failed before any change, so the operator has dealt with the old member.
+func TestRepeatedReplaceByNameWarnsOfFourthVoterOnlyIfOtherHostHasReplacedOldMember(t *testing.T) {
+	for _, replaced := range []bool{true, false} {
+		withSpareHost(t, func(t *testing.T, h *spareHost) {
+			refuse := func(context.Context, cluster.Member) error { return assert.AnError }
+			require.ErrorIs(t, h.replace("m3", func(c *member.Config) { c.MayAdd = refuse }), assert.AnError)
+			if replaced {
+				require.NoError(t, errorOf(joinerAt(t, h.fake, "other", successorURL).Replace(t.Context(), 3, successorURL)))
+			} else {
+				require.NoError(t, member.Remove(t.Context(), h.fake, 3, member.Config{}))
+			}
+			require.NoError(t, h.replace("m3"))
+			assert.Equal(t, replaced, strings.Contains(strings.Join(h.warnings, "\n"), "a cluster of 4 voters"), h.warnings)
+		})
+	}
+}

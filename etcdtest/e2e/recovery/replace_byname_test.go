@@ -61,3 +61,24 @@ func TestReplaceByNameWithDefaultStateRemovesOnlyIntendedVoter(t *testing.T) {
 	s.hosts = []*host{kept, second}
 	s.requireHealthy()
 }
+
+// The old voter remains down after the power cut, so the quorum needs the new one.
+func TestRepeatedReplaceByNameStartsOwnVoterAfterPowerCut(t *testing.T) {
+	level.Need(t, level.Large)
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	kept, old, spare := s.hosts[0], s.hosts[1], s.addHost()
+	replace := func(options ...func(*member.Config)) error {
+		_, err := spare.readyMadeJoiner(options...).ReplaceByName(kit.Within(t, waitTimeout), old.name, spare.address.PeerURL)
+		return err
+	}
+	refuse := func(context.Context, cluster.Member) error { return assert.AnError }
+	require.ErrorIs(t, replace(func(c *member.Config) { c.MayRemove = refuse }), assert.AnError)
+	s.write(1, s.hosts...)
+
+	inParallel(s.hosts, (*host).stop)
+	require.NoError(t, kept.process.Start(t.Context(), "--config-file="+kept.file))
+	require.NoError(t, replace())
+	s.hosts = []*host{kept, spare}
+	s.requireHealthy()
+}
