@@ -19,6 +19,14 @@ func (h *hostFile) SealedFor() cluster.ID {
 	return h.WrittenFor()
 }
 
+// HowToForget implements [hostfile.Former]. Only a Spec can render a deleted file again.
+func (h *hostFile) HowToForget() string {
+	if h.rendered == nil {
+		return "delete the line with " + memberKey + " from " + h.current()
+	}
+	return "delete " + h.current()
+}
+
 // GiveUp implements [hostfile.Former].
 func (h *hostFile) GiveUp(id cluster.ID) error {
 	_, err := WriteFile(givenUpName(h.path), []byte(id.String()+"\n"))

@@ -4,6 +4,9 @@ import (
 	"context"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -24,9 +27,21 @@ func (e *Engine) Leave(ctx context.Context) error {
 		err = hookFailed(ctx, err, "cannot inspect the data directory")
 	case data.Kind != cluster.DataMember: // the host's file is no evidence, because it can be a copy
 		err = reason.WithHint(reason.WithText(reason.ErrNoMember, "this host has no readable data of a member"),
-			"check the data's path and mount; if the data is lost, call Remove with the member's ID, and then stop etcd")
+			"check the data's path and mount; if the data is lost, call Remove with "+e.idToRemove(ctx)+", and then stop etcd")
 	default:
 		return leave(ctx, e.client, data.MemberID, e.name, e.config)
 	}
 	return (&JoinError{Verb: VerbLeave, Name: e.name, Step: StepCheck, Err: err}).withHint()
+}
+
+// idToRemove describes the ID of this host's member if its data is lost.
+func (e *Engine) idToRemove(ctx context.Context) string {
+	var id cluster.ID
+	if file, remembers := e.config.HostFile.(hostfile.Former); remembers {
+		id, _ = hook.Call(ctx, func(context.Context) (cluster.ID, error) { return sealedFor(file, decide.Goal{Name: e.name}), nil })
+	}
+	if id == 0 {
+		return "the member's ID"
+	}
+	return "the member's ID, which is " + id.String() + " according to this host's sealed file"
 }

@@ -10,6 +10,8 @@ type Former interface {
 	File
 	// SealedFor returns the member ID in the file; 0 if there is none, or if the file is unsealed.
 	SealedFor() cluster.ID
+	// HowToForget returns the step after which the file names no member, such as "delete /etc/etcd/etcd.env".
+	HowToForget() string
 	// GiveUp records durably that this host gives up the member id. It replaces an earlier record.
 	GiveUp(id cluster.ID) error
 	// GivenUp returns the member in that record; 0 if there is none.

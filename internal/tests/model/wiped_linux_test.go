@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -30,6 +32,7 @@ type bootingHost struct {
 	t      *testing.T
 	c      *clustertest.Cluster
 	config member.Config
+	file   string // the path of etcd's settings; "" with own hooks
 }
 
 // withOwnHooks returns a host that has Config.State, and no file.
@@ -39,7 +42,7 @@ func withOwnHooks(t *testing.T) *bootingHost {
 	return &bootingHost{host, t, c, member.Config{
 		Start: host.Start, StopMember: host.StopMember, Exited: host.Exited, DataDir: host, RejoinIfWiped: true,
 		State: statefile.File{Path: filepath.Join(t.TempDir(), "state.json")}, Observe: func(member.Event) {},
-	}}
+	}, ""}
 }
 
 // withFile returns a host that has the file of a ready-made config, and no Config.State.
@@ -49,7 +52,8 @@ func withFile(t *testing.T) *bootingHost {
 		Version: version.MustParse("3.6.16"), DataDir: t.TempDir(),
 		ListenPeerURLs: []string{"http://0.0.0.0:2380"}, ListenClientURLs: []string{"http://0.0.0.0:2379"},
 	}
-	ready := spec.ConfigFile(filepath.Join(t.TempDir(), "etcd.yaml"), func(context.Context, bool) error { return nil }, nil)
+	h.file = filepath.Join(t.TempDir(), "etcd.yaml")
+	ready := spec.ConfigFile(h.file, func(context.Context, bool) error { return nil }, nil)
 	h.config.State, h.config.HostFile = nil, ready.HostFile
 	h.config.Start = func(ctx context.Context, s member.StartSpec) error {
 		if err := ready.Start(ctx, s); err != nil {
@@ -136,6 +140,82 @@ func TestHostWithOnlySealedFileOfRemovedMemberStaysOutUntilRejoin(t *testing.T) 
 		require.NoError(t, h.try(entryPoints["Join"], explicitRejoin))
 		h.requireNewVoter()
 	})
+}
+
+// addAgain adds a learner with this host's peer URL, as etcdctl does on another host.
+func (h *bootingHost) addAgain() {
+	time.Sleep(10 * time.Second)
+	_, err := learner.Add(within(h.t, time.Minute), h.c, "new", newURL, member.Config{Observe: func(member.Event) {}})
+	require.NoError(h.t, err)
+}
+
+func TestEntryThatOperatorHasAddedAfterRemovalStartsOnlyOnWipedHost(t *testing.T) {
+	calls := maps.Clone(bootCalls)
+	delete(calls, "VotingJoiner") // it refuses a learner
+	forEntryPoints(t, calls, func(t *testing.T, call entryPoint) {
+		h := withFile(t).joined()
+		h.c.Removed(newID)
+		h.addAgain()
+		h.requireStaysOut(entryPoints["Join"]) // the entry may be meant for another machine
+
+		h.Wipe()
+		require.NoError(t, h.try(call))
+		h.requireNewVoter()
+	})
+}
+
+func TestWipedHostJoinsClusterThatWasFoundedAgainAfterHintIsFollowed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := withFile(t).joined()
+		h.c.Removed(newID) // for this host, a new cluster differs only in its ID
+		h.Wipe()
+		require.ErrorContains(t, h.try(entryPoints["Join"]), "if the cluster was founded again, delete "+h.file+", and repeat the call")
+
+		require.NoError(t, os.Remove(h.file))
+		time.Sleep(10 * time.Second)
+		require.NoError(t, h.try(entryPoints["Join"]))
+		h.requireNewVoter()
+	})
+}
+
+func TestLeaveWithoutDataNamesMemberOfSealedFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := withFile(t).joined()
+		h.Wipe()
+		err := h.try(func(ctx context.Context, p program) error { return p.joiner.Leave(ctx) })
+		require.ErrorIs(t, err, member.ErrNoMember)
+		assert.ErrorContains(t, err, "which is "+newID.String()+" according to this host's sealed file")
+	})
+}
+
+// The operator cancels a replacement in place before its removal, and retires the host instead.
+func TestHostStaysOutAfterCancelledReplacementAndLeave(t *testing.T) {
+	for name, newHost := range map[string]func(*testing.T) *bootingHost{"State": withOwnHooks, "file": withFile} {
+		for _, wiped := range []bool{false, name == "file"} {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHost(t).joined()
+				interrupted, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				require.ErrorIs(t, h.try(func(_ context.Context, p program) error {
+					_, err := p.joiner.Replace(interrupted, newID, newURL)
+					return err
+				}, explicitRejoin, func(c *member.Config) {
+					c.Observe = func(e member.Event) {
+						if e.Kind == member.Removing {
+							cancel()
+						}
+					}
+				}), context.Canceled)
+				require.Len(t, h.c.LiveVoters(), 4)
+
+				if wiped {
+					h.Wipe()
+				}
+				require.NoError(t, member.Leave(within(t, time.Minute), h.c, newID, h.config))
+				h.requireStaysOut(entryPoints["Join"])
+			})
+		}
+	}
 }
 
 func TestWipedHostReturnsWithRejoinIfWipedAndStaysOutAfterLaterRemoval(t *testing.T) {
