@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"crypto"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
@@ -84,8 +85,14 @@ func selfSignedFiles(t *testing.T, address string, validFor time.Duration) TLS {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	require.NoError(t, err)
+	return selfSignedWith(t, private, address, validFor)
+}
+
+func selfSignedWith(t *testing.T, private crypto.Signer, address string, validFor time.Duration, usages ...x509.ExtKeyUsage) TLS {
+	t.Helper()
 	template := &x509.Certificate{NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(validFor), IPAddresses: []net.IP{net.ParseIP(address)}}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	template.ExtKeyUsage = usages
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
 	require.NoError(t, err)
 	key, err := x509.MarshalPKCS8PrivateKey(private)
 	require.NoError(t, err)
