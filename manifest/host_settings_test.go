@@ -14,10 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 // warningsDuring returns the warnings that a hook emits.
@@ -83,7 +84,7 @@ func TestDefaultListenURLsDoNotCollideWithAdvertisedOnes(t *testing.T) {
 
 func selfSignedFiles(t *testing.T, address string, validFor time.Duration) TLS {
 	t.Helper()
-	public, private, err := ed25519.GenerateKey(rand.Reader)
+	_, private, err := ed25519.GenerateKey(rand.Reader)
 	require.NoError(t, err)
 	return selfSignedWith(t, private, address, validFor)
 }
@@ -131,5 +132,29 @@ func TestMayAddWarnsIfClientPortHasCAButUsesHTTP(t *testing.T) {
 			require.NoError(t, config.MayAdd(ctx, cluster.Member{Name: "m2", PeerURLs: []string{"http://10.0.0.12:2380"}}))
 		})
 		assert.Equal(t, warns, strings.Contains(warned, "any client"), warned)
+	}
+}
+
+func TestMayAddWarnsOnlyIfQuotaIsUnsetAndAllVotersHaveLargerOne(t *testing.T) {
+	const large, unlimited = 8 << 30, -1
+	for name, tc := range map[string]struct {
+		own    string
+		voters []int64
+		warns  bool
+	}{
+		"larger quotas":       {"", []int64{large, unlimited}, true},
+		"one default quota":   {"", []int64{large, 2 << 30}, false},
+		"no reported quota":   {"", nil, false},
+		"an explicit default": {"2147483648", []int64{large, large}, false},
+	} {
+		spec := hookSpec(t)
+		if tc.own != "" {
+			spec.Settings = map[string]string{"quota-backend-bytes": tc.own}
+		}
+		warned := warningsDuring(t, func(ctx context.Context) {
+			ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.Quotas = func(context.Context) []int64 { return tc.voters } })
+			assert.NoError(t, spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")).MayAdd(ctx, joiner), name)
+		})
+		assert.Equal(t, tc.warns, strings.Contains(warned, "set quota-backend-bytes to 8589934592"), name)
 	}
 }

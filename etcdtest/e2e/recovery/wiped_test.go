@@ -6,9 +6,11 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -71,5 +73,21 @@ func TestNewHostJoinsAtBootAfterItsSealedLearnerWasUndone(t *testing.T) {
 
 		require.NoError(t, h.join(rejoinIfWiped))
 		s.requireHealthy()
+	})
+}
+
+// The voters have a larger quota than the default, and report it only in their metrics before etcd 3.6.
+func TestMemberWithDefaultQuotaJoinsWithWarning(t *testing.T) {
+	level.Need(t, level.Large)
+	onEachRelease(t, "", func(t *testing.T, release string) {
+		s := &site{t: t, release: release, ports: etcdtest.Start(t, 0)}
+		first, second, third := s.addHost(), s.addHost(), s.addHost()
+		first.settings = map[string]string{"quota-backend-bytes": "8589934592"}
+		second.settings = first.settings
+		require.NoError(t, first.found(nil))
+		require.NoError(t, second.join())
+		var warnings kit.Warnings
+		require.NoError(t, third.join(func(c *member.Config) { c.Observe = warnings.Observe }))
+		assert.Contains(t, warnings.String(), "set quota-backend-bytes to 8589934592")
 	})
 }
