@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -78,6 +80,35 @@ func TestURLsOfVoterChangeOnlyIfHostLacksTheirAddressAndHasTheRequestedOne(t *te
 	}
 }
 
+func TestNameHasMovedUnlessItLeadsToLostAddressOrItsLookupFails(t *testing.T) {
+	const own = "192.0.2.2"
+	for name, tc := range map[string]struct {
+		listener string
+		found    []string
+		err      error
+		want     string // "" if the name has moved
+	}{
+		"new address":           {listenPeer, []string{own}, nil, ""},
+		"no record":             {listenPeer, nil, &net.DNSError{IsNotFound: true}, ""},
+		"lost address":          {listenPeer, []string{own, lostAddress}, nil, "still leads to " + lostAddress},
+		"lost client address":   {listenClient, []string{lostAddress}, nil, "still leads to " + lostAddress},
+		"network is still down": {listenPeer, nil, &net.DNSError{Err: "network is unreachable"}, "may still lead there"},
+	} {
+		change := addressChange{isOwn: func(host string) bool { return host == own }}
+		change.now.set(tc.listener, "http://"+lostAddress+":2380")
+		change.requested.set(advertisePeer, "http://etcd-0.test:2380")
+		err := change.checkNameHasMoved(t.Context(), func(_ context.Context, host string) ([]string, error) {
+			assert.Equal(t, "etcd-0.test", host)
+			return tc.found, tc.err
+		})
+		if tc.want == "" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.ErrorContains(t, err, tc.want, name)
+		}
+	}
+}
+
 // lostAddress is reserved for documentation, and no test connects to it.
 const lostAddress = "203.0.113.77"
 
@@ -107,14 +138,15 @@ func onHostWithNewAddress(t *testing.T, test func(t *testing.T, v *servedVoter, 
 	}
 }
 
-func TestBootAtNewAddressWritesTheFileOfTheSpecWithoutWarning(t *testing.T) {
+func TestBootAtNewAddressWritesTheFileOfTheSpecAndWarnsOfMove(t *testing.T) {
 	onHostWithNewAddress(t, func(t *testing.T, v *servedVoter, config func() member.Config, own string) {
 		kept, _ := config().HostFile.(*hostFile).keptSettingsOf(t.Context(), memberOf(v.start))
 		assert.Equal(t, v.spec.MetricsURLs, kept.spec.MetricsURLs, "a founder is awaited at this URL")
 		before := read(t, v.path)
 		warned, file, err := startByJoin(t, config(), v.start)
 		require.NoError(t, err)
-		assert.Empty(t, warned)
+		assert.Regexp(t, "lacks a listen address of .*, so that file now has .*listen-peer-urls=http://"+own+":2380", warned)
+		assert.NotContains(t, warned, "differs from the requested settings")
 		assert.Equal(t, strings.ReplaceAll(before, lostAddress, own), read(t, v.path))
 		assert.True(t, file.rendered.reproduces(InitialMember{Name: v.start.Name, PeerURLs: v.start.PeerURLs}))
 	})
@@ -133,7 +165,7 @@ func TestBootAtNewAddressTakesNothingElseFromOutdatedSpec(t *testing.T) {
 				for range 2 { // the first start has not served
 					warned, _, err := startByJoin(t, config(), v.start)
 					require.NoError(t, err)
-					assert.Contains(t, warned, "call Restart")
+					assert.Contains(t, warned, "etcd keeps the settings in")
 					assert.Equal(t, want, read(t, v.path))
 				}
 			})
@@ -163,5 +195,23 @@ func TestRunningVoterKeepsItsFileAtNewAddress(t *testing.T) {
 		require.NoError(t, err)
 		assert.Contains(t, warned, "call Restart")
 		assert.Equal(t, before, read(t, v.path))
+	})
+}
+
+// A pod's record can be outdated, and its name server can need this cluster.
+func TestBootAtNewAddressOutsideSystemdHostLooksUpNoName(t *testing.T) {
+	if process.OnSystemdHost() {
+		t.Skip("this is a systemd host")
+	}
+	onHostWithNewAddress(t, func(t *testing.T, v *servedVoter, config func() member.Config, _ string) {
+		former := net.DefaultResolver
+		t.Cleanup(func() { net.DefaultResolver = former })
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, assert.AnError }}
+		v.write(v.path, []byte(strings.ReplaceAll(read(t, v.path), v.start.PeerURLs[0], "http://etcd-0.test:2380")))
+		v.start.PeerURLs = []string{"http://etcd-0.test:2380"}
+		warned, _, err := startByJoin(t, config(), v.start)
+		require.NoError(t, err)
+		assert.Contains(t, warned, "so that file now has")
+		assert.NotContains(t, read(t, v.path), lostAddress)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // restartWithoutStoring calls Restart with a changed Spec. The next call gets the former Spec again.
@@ -90,5 +91,40 @@ func TestOnlyVoterWithoutFileGetsNoPlainClientPortInPlaceOfTLS(t *testing.T) {
 		a.spec.AdvertiseClientURLs, a.spec.ListenClientURLs = []string{"http://" + a.address + ":2379"}, nil
 		a.install("join", options{Endpoints: []string{a.clientURL()}, StallTimeout: 10 * time.Second}).fails("keeps its clients on localhost")
 		require.Regexp(t, `ETCD_LISTEN_CLIENT_URLS="?http://127.0.0.1:2379"?\n`, a.read(a.settingsFile()))
+	})
+}
+
+// installByName makes a call with the host's name in its peer URL, and ip as its listen address.
+func (h *host) installByName(verb, ip string) result {
+	h.spec = manifest.Spec{
+		Version: version.MustParse(etcdRelease), Unit: manifest.Unit{EnvironmentFile: envFile},
+		ListenPeerURLs: []string{"http://" + ip + ":2380"}, ListenClientURLs: []string{"http://" + ip + ":2379"},
+		AdvertiseClientURLs: []string{"http://" + ip + ":2379"},
+	}
+	address := h.address
+	defer func() { h.address = address }()
+	h.address = h.name
+	return h.install(verb, options{Endpoints: []string{"http://" + h.name + ":2379"}, StallTimeout: 15 * time.Second})
+}
+
+// While the host's address is missing, the installer finds that of a local bridge.
+func TestVoterMovesToOtherAddressOnlyAfterItsName(t *testing.T) {
+	const other = "10.78.0.1"
+	onSite(t, systemd, func(s *site) {
+		h := s.bareHost()
+		loseAddress := "systemctl stop etcd; ip addr del " + h.address + "/24 dev eth0"
+		h.run("ip addr add " + other + "/32 dev lo")
+		h.installByName("found", h.address).succeeds()
+
+		s.logf("STAGE: the address is late")
+		h.run(loseAddress)
+		h.installByName("join", other).fails("keeps a listen address that this host lacks, because the name " + h.name + " .* still leads to " + h.address)
+		h.run("ip addr add " + h.address + "/24 dev eth0")
+		h.installByName("join", h.address).succeeds()
+		require.NotContains(t, h.read(envFile), other)
+
+		s.logf("STAGE: the name leads to the other address")
+		h.run(loseAddress + "; sed -i s/" + h.address + "/" + other + "/ /etc/hosts")
+		h.installByName("join", other).succeeds("so that file now has .*" + other)
 	})
 }

@@ -10,3 +10,12 @@ func InNetworkOfSystemd() bool {
 	own, _ := os.Readlink("/proc/self/ns/net")
 	return string(name) == "systemd\n" && own != "" && own == theirs
 }
+
+// OnSystemdHost is like [InNetworkOfSystemd], but accepts weaker evidence if this program may not inspect process 1.
+func OnSystemdHost() bool {
+	if _, err := os.Readlink("/proc/1/ns/net"); err == nil {
+		return InNetworkOfSystemd()
+	}
+	_, err := os.Stat("/run/systemd/system") // sd_booted(3) makes the same check
+	return err == nil
+}
