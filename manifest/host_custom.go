@@ -68,3 +68,5 @@ func (c customUnit) write(ctx context.Context, files service) error {
 func (c customSupervisor) launch(hostSettings) launch {
 	return launch{mayWriteFiles: true, hasAllSettings: c.at.form == ConfigFile} // etcd ignores flags and variables beside that file
 }
+
+func (customSupervisor) sharesKernel(hostSettings) bool { return false }

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -17,6 +18,10 @@ func (s systemdSupervisor) launchOf(u *unitScan, err error, next hostSettings) l
 		user:           u.plainUser(next.keysInUse()),
 		hasAllSettings: u.unreadable == nil && len(u.unresolved())+len(u.skipped) == 0,
 	}
+}
+
+func (systemdSupervisor) sharesKernel(now hostSettings) bool {
+	return !mayWrapEtcd(cmp.Or(now.spec.Unit.Program, defaultProgram)) && process.OnSystemdHost()
 }
 
 var changesNetwork = strings.Fields("PrivateNetwork NetworkNamespacePath")
