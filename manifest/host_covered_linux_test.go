@@ -170,6 +170,19 @@ func TestVoterThatQuorumMayNeedStaysStoppedWhileMountHidesNewerCopy(t *testing.T
 	assert.True(t, started)
 }
 
+func TestVoterStaysStoppedIfMountHidesNewerCopyInDirectoryOfItsKeptFiles(t *testing.T) {
+	v := newCoveredVoter(t, "config file", ".")
+	v.writeCurrentData()
+	require.NoError(t, v.config.Start(t.Context(), v.start))
+	v.mount("")
+	v.writeOlderData()
+
+	v.spec.DataDir = t.TempDir()
+	outdated := renderedHosts["config file"](v.spec, v.config.HostFile.(*hostFile).path, func(bool) { t.Error("etcd was started") })
+	_, _, err := startByJoin(t, outdated, v.start)
+	require.ErrorContains(t, err, "hides a newer copy")
+}
+
 // An endingContext is cancelled after its method Err has been called a number of times.
 type endingContext struct {
 	context.Context

@@ -63,7 +63,12 @@ func (l location) unforced() (service, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := openEditor(l.form, data)
+	data, err = withoutForce(l.form, data)
+	return service{{l.current(), data, keepMode}}, err
+}
+
+func withoutForce(form Form, data []byte) ([]byte, error) {
+	e, err := openEditor(form, data)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +76,7 @@ func (l location) unforced() (service, error) {
 		e.remove(f)
 	}
 	_, err = e.result()
-	return service{{l.current(), e.Data, keepMode}}, err
+	return e.Data, err
 }
 
 // unforced includes the drop-ins. The hooks accept units that Read refuses, so it falls back on the environment file.

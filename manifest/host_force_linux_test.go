@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 const (
@@ -140,4 +143,49 @@ func TestJoinStartsNoUnitUntilSystemdHasReloadedDropInWithoutForceNewCluster(t *
 	_, _, err = startByJoin(t, config, v.start)
 	require.NoError(t, err)
 	assert.Regexp(t, "^systemctl daemon-reload .* start ", strings.Join(fake.takeCalls(), " "))
+}
+
+// A join deletes force-new-cluster if it can, and a Spec renders files without it. Otherwise the start must fail.
+func TestNoWayToStartRunsFilesThatCanLoseWrites(t *testing.T) {
+	ways := map[string]func(*hostFile, member.StartSpec) hostfile.Call{
+		"rendered": func(*hostFile, member.StartSpec) hostfile.Call {
+			return hostfile.Call{KeepsMember: true, InRestart: true}
+		},
+		"kept": func(*hostFile, member.StartSpec) hostfile.Call { return hostfile.Call{KeepsMember: true} },
+		"put back": func(h *hostFile, start member.StartSpec) hostfile.Call {
+			previous := h.Remember(t.Context(), hostfile.StartSpec(start), true)
+			t.Cleanup(previous.Close)
+			return hostfile.Call{KeepsMember: true, InRestart: true, Previous: previous}
+		},
+		"unchanged": func(h *hostFile, _ member.StartSpec) hostfile.Call {
+			now, _ := h.currentSettings()
+			return hostfile.Call{KeepsMember: true, InRestart: true, Previous: unchangedFiles{h, now}}
+		},
+	}
+	start := func(config member.Config, s member.StartSpec, way string) error {
+		call := ways[way](config.HostFile.(*hostFile), s)
+		return config.Start(hostfile.With(t.Context(), func(c *hostfile.Call) { *c = call }), s)
+	}
+	for way := range ways {
+		for kind, hooks := range renderedHosts {
+			t.Run(way+"/"+kind+"/force-new-cluster", func(t *testing.T) {
+				v, original := forcedVoter(t, kind)
+				err := start(hooks(v.spec, v.path, func(bool) { assert.Equal(t, original, read(t, v.path)) }), v.start, way)
+				if way == "unchanged" {
+					require.ErrorContains(t, err, "sets force-new-cluster")
+					return
+				}
+				require.NoError(t, err)
+				assert.Equal(t, original, read(t, v.path))
+			})
+			t.Run(way+"/"+kind+"/older copy", func(t *testing.T) {
+				v := newCoveredVoter(t, kind, ".")
+				v.writeCurrentData()
+				require.NoError(t, v.config.Start(t.Context(), v.start))
+				v.mount("")
+				v.writeOlderData()
+				require.ErrorContains(t, start(v.config, v.start, way), "hides a newer copy")
+			})
+		}
+	}
 }

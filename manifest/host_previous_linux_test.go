@@ -2,7 +2,11 @@ package manifest
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -87,5 +91,102 @@ func TestRestartDeclinesReturnToImageThatCannotReadData(t *testing.T) {
 		require.Regexp(t, "no settings were taken back, because .*cannot read the data.*format of 3.7", err)
 		assert.NotErrorIs(t, err, member.ErrReverted)
 		assert.Contains(t, read(t, h.path), failingLog)
+	})
+}
+
+// editByHand changes the pod's file, and waits until the supervisor runs it.
+func (h *supervisedHost) editByHand(edit func(string) string) {
+	require.NoError(h.t, os.WriteFile(h.path, []byte(edit(read(h.t, h.path))), 0o600))
+	time.Sleep(time.Minute)
+}
+
+func withMaxWALs(pod string) string {
+	return strings.Replace(pod, "- --name=", "- --max-wals=7\n    - --name=", 1)
+}
+
+// A manual recovery has left the setting in the running voter's file.
+func TestReturnDeletesForceNewClusterAndKeepsOtherEditsOfPreviousFile(t *testing.T) {
+	onPodOfVoter(t, func(t *testing.T, h *supervisedHost) {
+		want := withMaxWALs(read(t, h.path))
+		h.editByHand(func(string) string { return withForce(want) })
+		err := h.restartWithFailingLog(func(*Spec) {})
+		require.ErrorIs(t, err, member.ErrReverted)
+		assert.ErrorContains(t, err, "previous settings again (log-outputs, max-wals)")
+		assert.Equal(t, want, read(t, h.path))
+	})
+}
+
+// onSmallDisk mounts a small file system on the directory of the pod's file. fill leaves that disk without a free block.
+func (h *supervisedHost) onSmallDisk() (fill func()) {
+	dir, pod := filepath.Dir(h.path), read(h.t, h.path)
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
+		h.t.Skipf("mounting a file system is not permitted here: %v", err)
+	}
+	h.t.Cleanup(func() { assert.NoError(h.t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
+	require.NoError(h.t, os.WriteFile(h.path, []byte(pod), 0o600))
+	return func() {
+		assert.ErrorIs(h.t, os.WriteFile(filepath.Join(dir, ".filler"), make([]byte, 64<<10), 0o600), syscall.ENOSPC)
+	}
+}
+
+func TestRestartOnFullDiskStartsUnchangedFile(t *testing.T) {
+	unseal := strings.NewReplacer("--initial-cluster=", "--initial-cluster=cp-1=http://10.0.0.11:2380,").Replace
+	changed := func(h *supervisedHost) member.Config {
+		h.spec.Settings = map[string]string{"log-level": "warn"}
+		return h.spec.StaticPod(h.path)
+	}
+	for name, prepare := range map[string]func(*supervisedHost) member.Config{
+		"new settings": changed,
+		"the file needs a copy": func(h *supervisedHost) member.Config {
+			h.editByHand(withMaxWALs)
+			return h.spec.StaticPod(h.path)
+		},
+		"an unsealed file": func(h *supervisedHost) member.Config {
+			h.editByHand(unseal)
+			return changed(h)
+		},
+		"an existing pod that needs its seal": func(h *supervisedHost) member.Config {
+			h.editByHand(unseal)
+			config, err := ExistingPod(h.path)
+			require.NoError(h.t, err)
+			return config
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onPodOfVoter(t, func(t *testing.T, h *supervisedHost) {
+				fill := h.onSmallDisk()
+				h.useHooks(prepare(h))
+				before := read(t, h.path)
+				fill()
+				_, err := h.joiner().Restart(t.Context(), sealedURL)
+				require.ErrorIs(t, err, member.ErrReverted)
+				require.ErrorIs(t, err, syscall.ENOSPC)
+				assert.ErrorContains(t, err, "runs with the previous settings again. ")
+				assert.Equal(t, before, read(t, h.path))
+				assert.NoFileExists(t, restartName(h.path), "the next join would apply the Spec")
+				assert.Len(t, h.cluster.LiveVoters(), 3)
+			})
+		})
+	}
+}
+
+func TestRestartWithoutChangeSucceedsOnFullDisk(t *testing.T) {
+	onPodOfVoter(t, func(t *testing.T, h *supervisedHost) {
+		h.onSmallDisk()()
+		_, err := h.joiner().Restart(t.Context(), sealedURL)
+		assert.NoError(t, err)
+	})
+}
+
+func TestReturnSucceedsIfDiskHasFilledUpSinceFailedStart(t *testing.T) {
+	onPodOfVoter(t, func(t *testing.T, h *supervisedHost) {
+		fill, before := sync.OnceFunc(h.onSmallDisk()), read(t, h.path)
+		h.config.Observe = func(e member.Event) {
+			if e.Kind == member.Started {
+				fill()
+			}
+		}
+		require.ErrorIs(t, h.restartWithFailingLog(func(*Spec) {}), member.ErrReverted)
+		assert.Equal(t, before, read(t, h.path))
 	})
 }

@@ -18,9 +18,9 @@ import (
 
 // An otherUnit is such a unit. The zero value means that there is none.
 type otherUnit struct {
-	path   string
-	sealed bool
-	alone  bool // the hooks' own unit is not enabled
+	path     string
+	settings hostSettings
+	alone    bool // the hooks' own unit is not enabled
 }
 
 // otherUnit returns an enabled unit that starts etcd on the data. It ignores a unit that starts a script, because that
@@ -40,7 +40,7 @@ func (s systemdSupervisor) otherUnit() (other otherUnit) {
 		}
 		now, _, _ := editedUnit{"/" + u.Entry}.readIn(root) // an unreadable unit names no data
 		if s.data.Dir != "" && now.dataDir().Dir != "" && now.dataDir().database() == s.data.database() && !mayWrapEtcd(now.spec.Unit.Program) {
-			other.path, other.sealed = "/"+u.Entry, now.isSealed()
+			other.path, other.settings = "/"+u.Entry, now
 		}
 	}
 	other.alone = other.path != "" && !ownIsEnabled
@@ -63,6 +63,9 @@ func (s systemdSupervisor) otherUnitMismatches() []error {
 // It then starts that unit, if the member has run before.
 func (s systemdSupervisor) startUnlessOther(ctx context.Context, c hookCall, run func(context.Context, bool) error) error {
 	if other := s.otherUnit(); other.alone && c.Resumes {
+		if err := other.settings.checkNoNewCluster("the service " + other.path); err != nil {
+			return err
+		}
 		return s.runner.systemctl(ctx, "start", "--no-block", path.Base(other.path))
 	}
 	return c.files.start(ctx, run)
@@ -70,7 +73,7 @@ func (s systemdSupervisor) startUnlessOther(ctx context.Context, c hookCall, run
 
 func (s systemdSupervisor) checkSeal() error {
 	switch other := s.otherUnit(); {
-	case other.path != "" && !other.sealed:
+	case other.path != "" && !other.settings.isSealed():
 		return reason.Advise(fmt.Errorf("%w, and is not sealed", reason.WithoutAdvice(other.err())), reason.Hint(other.err()))
 	case other.alone && !exists(s.unitFile): // the unit's name is mistyped, so later calls would not reach etcd
 		return reason.Within(hostfile.ErrUnsafeStart, reason.Advise(

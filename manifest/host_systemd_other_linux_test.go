@@ -46,6 +46,18 @@ func TestStoppedVoterStartsFromEnabledUnitWithOtherName(t *testing.T) {
 	})
 }
 
+func TestStoppedVoterIsNotStartedFromUnitWithOtherNameThatForcesNewCluster(t *testing.T) {
+	onDeployedHost(t, deployments["unit with other name"], func(h *deployedHost) {
+		h.enable("etcd3.service")
+		require.NoError(t, os.Mkdir(h.at("etc/etcd3.service.d"), 0o700))
+		require.NoError(t, os.WriteFile(h.at("etc/etcd3.service.d/a.conf"), []byte("[Service]\nEnvironment="+forceVariable), 0o600))
+		var commands systemctl
+		h.change = func(c *member.Config) { c.Start = h.spec.Systemd(h.at(hooksUnit), commands.run).Start }
+		require.ErrorContains(t, h.call("boot", "Systemd"), "etcd3.service sets force-new-cluster")
+		assert.Empty(t, commands.calls)
+	})
+}
+
 func TestSealOfUnusedCopyOfUnitFails(t *testing.T) {
 	d := unitDeployment(hooksUnit, installedUnit("", installedFlags), "", "etc/etcd3.service", installedUnit("", installedFlags))
 	onDeployedHost(t, d, func(h *deployedHost) {

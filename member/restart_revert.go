@@ -20,20 +20,27 @@ import (
 // This file takes the settings of a failed Restart back. The return is a second Restart of the voter that is now down, so it
 // has the same checks of the host, the release and the data's format. The first Restart keeps its lock until the return has ended.
 
-// oldServer is what a Restart knows of the serving voter that it stops. It is zero if no return is possible.
+// oldServer is what a Restart knows of the voter that it stops.
 type oldServer struct {
-	files   hostfile.Previous
-	release version.Version
+	files     hostfile.Previous // nil if no return is possible
+	unwritten bool              // the Start hook has failed to write the new files, as on a full disk
+	release   version.Version
+}
+
+func (old oldServer) close() {
+	if old.files != nil {
+		old.files.Close()
+	}
 }
 
 // rememberOldServer reads the files of the voter that Restart is about to stop.
 func (op *operation) rememberOldServer(ctx context.Context, c decide.Case, spec StartSpec) (old oldServer) {
+	own, _ := c.Own()
+	old.release, _ = version.Parse(own.Status.Version) // zero if it is unknown
 	file, revertible := op.config.HostFile.(hostfile.Revertible)
 	if !revertible || op.config.SkipRevert || op.config.Exited == nil || !decide.OwnVoterServes(c) {
 		return old
 	}
-	own, _ := c.Own()
-	old.release, _ = version.Parse(own.Status.Version) // zero if it is unknown
 	// No stop follows the end of ctx.
 	old.files, _ = hook.Call(ctx, func(ctx context.Context) (hostfile.Previous, error) {
 		return file.Remember(ctx, hostfile.StartSpec(spec), !op.config.SkipSeal), nil
@@ -41,12 +48,33 @@ func (op *operation) rememberOldServer(ctx context.Context, c decide.Case, spec 
 	return old
 }
 
+// startAfterStop starts the new server. If the hook cannot write its files, the return starts the unchanged ones. That is
+// possible with all ready-made hooks, because it puts nothing back.
+func (op *operation) startAfterStop(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
+	ctx, unwritten := hostfile.WithUnwrittenReport(ctx)
+	w, err := op.start(ctx, c, act)
+	if unchanged := unwritten(); err != nil && unchanged != nil && !op.config.SkipRevert {
+		op.old.close()
+		op.old.files, op.old.unwritten = unchanged, true
+	}
+	return w, err
+}
+
+// mustReturn reports whether the voter needs its previous files after the operation has failed with err.
+func (op *operation) mustReturn(ctx context.Context, err error) bool {
+	if op.old.unwritten { // a start follows each stop, even after the end of ctx
+		return true
+	}
+	stopped := op.oldStopped && op.old.files != nil
+	return stopped && decide.SettingsMayHaveFailed(err, op.launchedNone(ctx, err)) && ctx.Err() == nil
+}
+
 // revert starts the voter with its previous files if the new ones have failed with e, and adds the result to e.
 func (op *operation) revert(ctx context.Context, e *JoinError) {
 	if op.oldStopped && op.launched() && errors.Is(e.Err, context.Canceled) {
 		e.Undone = "this host's etcd was stopped and started with the new settings, and may still fail; no settings were taken back"
 	}
-	if op.old.files == nil || !decide.SettingsMayHaveFailed(e.Err, op.launchedNone(ctx, e.Err)) || ctx.Err() != nil {
+	if !op.mustReturn(ctx, e.Err) {
 		return
 	}
 	ctx, release := outlast(ctx, op.config.UndoWithin)
@@ -58,7 +86,10 @@ func (op *operation) revert(ctx context.Context, e *JoinError) {
 	if change == nil {
 		return
 	}
-	names := " (" + strings.Join(change.Settings, ", ") + ")"
+	names := ""
+	if len(change.Settings) > 0 {
+		names = " (" + strings.Join(change.Settings, ", ") + ")"
+	}
 	op.report.warn("etcd has not started with the new settings" + names + ", so the call tries the previous ones: " + reason.Problem(e.Err))
 	err = op.restartPrevious(ctx, change)
 	if failed, ok := errors.AsType[*JoinError](err); ok {
@@ -118,6 +149,9 @@ func (op *operation) restartPrevious(ctx context.Context, change *hostfile.Retur
 	}
 	if op.config.MetricsURL == op.config.HostFile.DefaultMetricsURL(nil) { // otherwise the caller has chosen it
 		inner.config.MetricsURL = change.MetricsURL
+	}
+	if op.old.unwritten { // a seal could not be written either
+		inner.config.SkipSeal = true
 	}
 	ctx = hostfile.With(ctx, func(call *hostfile.Call) { call.Previous = op.old.files })
 	_, err := inner.Restart(ctx, strings.Join(op.goal.PeerURLs, ","))

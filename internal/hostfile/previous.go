@@ -2,6 +2,7 @@ package hostfile
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -9,7 +10,7 @@ import (
 // Revertible is a [File] whose content a Restart can put back.
 type Revertible interface {
 	// Remember returns the files with which the voter of start serves now; nil if the hooks only edit existing files.
-	// If seals is true, those files are returned sealed. It changes nothing.
+	// If seals is true, those files are returned sealed. It changes nothing. The caller must close the result.
 	Remember(ctx context.Context, start StartSpec, seals bool) Previous
 }
 
@@ -21,11 +22,33 @@ type Previous interface {
 	Compare(context.Context) (*Return, error)
 	// InPlace reports whether the host has these files now.
 	InPlace() bool
+	// Close releases the disk space that the files have kept for a return. It may be called repeatedly.
+	Close()
+}
+
+// WithUnwrittenReport returns a context for the Start hook of a Restart. unwritten returns the argument of
+// [ReportUnwritten]; nil if that hook has not called it.
+func WithUnwrittenReport(ctx context.Context) (_ context.Context, unwritten func() Previous) {
+	reported := new(atomic.Pointer[Previous]) // a hook can outlast its call
+	return With(ctx, func(c *Call) { c.unwritten = reported }), func() Previous {
+		if files := reported.Load(); files != nil {
+			return *files
+		}
+		return nil
+	}
+}
+
+// ReportUnwritten records that a ready-made Start hook has failed to write, and so has changed no file and started no server.
+// It does nothing unless ctx comes from [WithUnwrittenReport].
+func ReportUnwritten(ctx context.Context, unchanged Previous) {
+	if reported := CallOf(ctx).unwritten; reported != nil {
+		reported.Store(&unchanged)
+	}
 }
 
 // A Return describes the change from the files with which etcd has failed to the previous ones.
 type Return struct {
-	Settings     []string        // the names of the settings that change
+	Settings     []string        // the names of the settings that change; nil if the new files were never written
 	Admitting    []string        // those of them with which etcd admits further clients
 	MetricsURL   string          // the local metrics URL in the previous files; "" if there is none
 	OtherProgram bool            // the previous files name another program or image

@@ -24,3 +24,16 @@ func TestJoinDeletesForceNewClusterBeforeItSplitsCluster(t *testing.T) {
 		s.requireCluster(a, b)
 	})
 }
+
+// A manual recovery has left force-new-cluster in the running voter's file. Restart would drop it, but its settings fail.
+func TestReturnToPreviousSettingsDoesNotForceNewCluster(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, c := s.founder(), s.voter(), s.voter()
+		before := c.read(envFile)
+		stopWrites := s.startWrites(a, b, c)
+		c.run("echo ETCD_FORCE_NEW_CLUSTER=true >>" + envFile)
+		c.restartWithoutStoring(func() { c.spec.Settings["log-outputs"] = dataDir + "/member" }, options{}).fails("error Reverted: ")
+		require.Equal(t, before, c.read(envFile))
+		s.requireWrites(stopWrites(), a, b, c)
+	})
+}

@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"path"
 	"testing"
 	"time"
 
@@ -41,6 +42,20 @@ func TestAllVotersServeWithPreviousFilesAfterBadSettingOnAllHosts(t *testing.T) 
 		for h, files := range before {
 			require.Equal(t, files, h.startFiles())
 		}
+		s.requireWrites(stopWrites(), a, b, c)
+	})
+}
+
+func TestRestartOnFullDiskStartsUnchangedFiles(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, c := s.founder(), s.voter(), s.voter()
+		before, dir := c.startFiles(), path.Dir(envFile)
+		c.run("cp -a " + dir + " /root/settings; mount -t tmpfs -o size=256k full " + dir + "; cp -a /root/settings/. " + dir)
+		c.run("cat /dev/zero >" + dir + "/filler || true")
+		stopWrites := s.startWrites(a, b, c)
+		c.restartWithoutStoring(func() { c.spec.Settings["log-level"] = "warn" }, options{}).
+			fails("error Reverted: .*no space left on device.*runs with the previous settings again")
+		require.Equal(t, before, c.startFiles())
 		s.requireWrites(stopWrites(), a, b, c)
 	})
 }
