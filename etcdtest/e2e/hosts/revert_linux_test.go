@@ -50,7 +50,7 @@ func TestRestartOnFullDiskStartsUnchangedFiles(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b, c := s.founder(), s.voter(), s.voter()
 		before, dir := c.startFiles(), path.Dir(envFile)
-		c.run("cp -a " + dir + " /root/settings; mount -t tmpfs -o size=256k full " + dir + "; cp -a /root/settings/. " + dir)
+		c.run("cp -a " + dir + " /root/settings; mount -t tmpfs -o size=16m full " + dir + "; cp -a /root/settings/. " + dir)
 		c.run("cat /dev/zero >" + dir + "/filler || true")
 		stopWrites := s.startWrites(a, b, c)
 		c.restartWithoutStoring(func() { c.spec.Settings["log-level"] = "warn" }, options{}).

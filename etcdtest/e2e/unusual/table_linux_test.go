@@ -87,6 +87,7 @@ var table = []row{
 			h.spec.AdvertiseClientURLs = []string{h.clientURL}
 			h.peerURL = "http://" + h.name + ".test:2380"
 		},
+		warns: map[string]string{"^boot: this host lacks a listen address of .*, so that file now has": "the former address may only be late"},
 	},
 	{
 		name:    "caller in a container that lacks etcd's address",
