@@ -143,6 +143,7 @@ func TestMayAddWarnsOnlyIfQuotaIsUnsetAndAllVotersHaveLargerOne(t *testing.T) {
 		warns  bool
 	}{
 		"larger quotas":       {"", []int64{large, unlimited}, true},
+		"0 means the default": {"0", []int64{large, large}, true},
 		"one default quota":   {"", []int64{large, 2 << 30}, false},
 		"no reported quota":   {"", nil, false},
 		"an explicit default": {"2147483648", []int64{large, large}, false},
