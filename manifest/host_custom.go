@@ -20,7 +20,7 @@ type customSupervisor struct {
 func (customSupervisor) release(context.Context) version.Version            { return version.Version{} }
 func (customSupervisor) mismatches() []error                                { return nil }
 func (customSupervisor) check(hookCall) error                               { return nil }
-func (customSupervisor) audit() error                                       { return nil }
+func (customSupervisor) audit(service) error                                { return nil }
 func (customSupervisor) checkSeal() error                                   { return nil }
 func (customSupervisor) write(_ context.Context, files service) error       { return files.writeAll() }
 func (customSupervisor) seal(_ context.Context, s sealing) error            { return s.files.writeAll() }

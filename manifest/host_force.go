@@ -63,12 +63,7 @@ func (l location) unforced() (service, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err = withoutForce(l.form, data)
-	return service{{l.current(), data, keepMode}}, err
-}
-
-func withoutForce(form Form, data []byte) ([]byte, error) {
-	e, err := openEditor(form, data)
+	e, err := openEditor(l.form, data)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +71,7 @@ func withoutForce(form Form, data []byte) ([]byte, error) {
 		e.remove(f)
 	}
 	_, err = e.result()
-	return e.Data, err
+	return service{{l.current(), e.Data, keepMode}}, err
 }
 
 // unforced includes the drop-ins. The hooks accept units that Read refuses, so it falls back on the environment file.

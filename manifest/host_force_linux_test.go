@@ -189,3 +189,38 @@ func TestNoWayToStartRunsFilesThatCanLoseWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestReturnStartsNoUnitThatForcesNewCluster(t *testing.T) {
+	for name, force := range map[string]*strings.Replacer{
+		"flag":            strings.NewReplacer("/etcd\n", "/etcd --force-new-cluster\n"),
+		"variable":        strings.NewReplacer("\nExecStart=", "\nEnvironment="+forceVariable+"ExecStart="),
+		"unreadable unit": strings.NewReplacer("/etcd\n", "/server --force-new-cluster\n"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			v, original := forcedVoter(t, "unit")
+			unit := v.path + ".service"
+			v.write(v.path, []byte(original))
+			v.write(unit, []byte(force.Replace(read(t, unit))))
+			forced := read(t, unit)
+			require.Regexp(t, forceInText, forced)
+
+			v.spec.Settings = map[string]string{"log-level": "debug"}
+			config := renderedHosts["unit"](v.spec, v.path, func(bool) { assert.NotRegexp(t, forceInText, read(t, unit)) })
+			previous := config.HostFile.(*hostFile).Remember(t.Context(), hostfile.StartSpec(v.start), true).(*previousFiles)
+			defer previous.Close()
+			start := func(previous hostfile.Previous) error {
+				return config.Start(hostfile.With(t.Context(), func(c *hostfile.Call) { c.KeepsMember, c.InRestart, c.Previous = true, true, previous }), v.start)
+			}
+			require.NoError(t, start(nil))
+			if _, err := previous.Compare(t.Context()); name == "unreadable unit" {
+				require.ErrorContains(t, err, "may set force-new-cluster")
+				return
+			}
+			require.NoError(t, start(previous))
+			assert.Equal(t, original, read(t, v.path))
+
+			previous.files[1].data = []byte(forced)
+			assert.ErrorContains(t, start(previous), "sets force-new-cluster", "the check does not rely on that deletion")
+		})
+	}
+}

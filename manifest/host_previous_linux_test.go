@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -116,21 +117,28 @@ func TestReturnDeletesForceNewClusterAndKeepsOtherEditsOfPreviousFile(t *testing
 	})
 }
 
-// onSmallDisk mounts a small file system on the directory of the pod's file. fill leaves that disk without a free block.
-func (h *supervisedHost) onSmallDisk() (fill func()) {
-	dir, pod := filepath.Dir(h.path), read(h.t, h.path)
+// mountSmallDisk mounts a small file system on dir. fill leaves it without a free block.
+func mountSmallDisk(t *testing.T, dir string) (fill func()) {
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
-		h.t.Skipf("mounting a file system is not permitted here: %v", err)
+		t.Skipf("mounting a file system is not permitted here: %v", err)
 	}
-	h.t.Cleanup(func() { assert.NoError(h.t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
-	require.NoError(h.t, os.WriteFile(h.path, []byte(pod), 0o600))
+	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	return func() {
-		assert.ErrorIs(h.t, os.WriteFile(filepath.Join(dir, ".filler"), make([]byte, 64<<10), 0o600), syscall.ENOSPC)
+		assert.ErrorIs(t, os.WriteFile(filepath.Join(dir, ".filler"), make([]byte, 64<<10), 0o600), syscall.ENOSPC)
 	}
 }
 
+// onSmallDisk is mountSmallDisk for the directory of the pod's file.
+func (h *supervisedHost) onSmallDisk() (fill func()) {
+	pod := read(h.t, h.path)
+	fill = mountSmallDisk(h.t, filepath.Dir(h.path))
+	require.NoError(h.t, os.WriteFile(h.path, []byte(pod), 0o600))
+	return fill
+}
+
+var unseal = strings.NewReplacer("--initial-cluster=", "--initial-cluster=cp-1=http://10.0.0.11:2380,").Replace
+
 func TestRestartOnFullDiskStartsUnchangedFile(t *testing.T) {
-	unseal := strings.NewReplacer("--initial-cluster=", "--initial-cluster=cp-1=http://10.0.0.11:2380,").Replace
 	changed := func(h *supervisedHost) member.Config {
 		h.spec.Settings = map[string]string{"log-level": "warn"}
 		return h.spec.StaticPod(h.path)
@@ -144,12 +152,6 @@ func TestRestartOnFullDiskStartsUnchangedFile(t *testing.T) {
 		"an unsealed file": func(h *supervisedHost) member.Config {
 			h.editByHand(unseal)
 			return changed(h)
-		},
-		"an existing pod that needs its seal": func(h *supervisedHost) member.Config {
-			h.editByHand(unseal)
-			config, err := ExistingPod(h.path)
-			require.NoError(h.t, err)
-			return config
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -166,6 +168,37 @@ func TestRestartOnFullDiskStartsUnchangedFile(t *testing.T) {
 				assert.NoFileExists(t, restartName(h.path), "the next join would apply the Spec")
 				assert.Len(t, h.cluster.LiveVoters(), 3)
 			})
+		})
+	}
+}
+
+// The operator's own edits are in effect, so this is no return to the previous settings.
+func TestExistingUnitStartsWithoutItsEditOnFullDiskOnlyIfVoterHasData(t *testing.T) {
+	for name, tc := range map[string]struct{ inRestart, hasData bool }{"Restart": {true, true}, "boot": {false, true}, "new voter": {}} {
+		t.Run(name, func(t *testing.T) {
+			spec, start, dir, commands := hookSpec(t), startOf(twoMembers), t.TempDir(), &systemctl{}
+			fill := mountSmallDisk(t, dir)
+			unit, text := dir+"/sample.service", "[Service]\nExecStart=/bin/etcd --name=cp-2 --data-dir="+spec.DataDir+"\n"
+			require.NoError(t, os.WriteFile(unit, []byte(text), 0o600))
+			if start.Restart = tc.hasData; tc.hasData {
+				withData(t, spec)
+			}
+			config, err := ExistingUnit(t.Context(), unit, commands.run)
+			require.NoError(t, err)
+			fill()
+			warned := warningsDuring(t, func(ctx context.Context) {
+				err = config.Start(hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember, c.InRestart = true, tc.inRestart }), start)
+			})
+			assert.Equal(t, text, read(t, unit))
+			if !tc.hasData {
+				require.ErrorIs(t, err, syscall.ENOSPC)
+				assert.Empty(t, commands.takeCalls())
+				return
+			}
+			require.NoError(t, err)
+			assert.Regexp(t, "started without the edit of its files.*no space left", warned)
+			assert.Contains(t, commands.takeCalls(), "systemctl start --no-block sample.service")
+			assert.NoFileExists(t, restartName(unit))
 		})
 	}
 }

@@ -48,8 +48,8 @@ func (op *operation) rememberOldServer(ctx context.Context, c decide.Case, spec 
 	return old
 }
 
-// startAfterStop starts the new server. If the hook cannot write its files, the return starts the unchanged ones. That is
-// possible with all ready-made hooks, because it puts nothing back.
+// startAfterStop starts the new server. If the hook cannot write its files, the return starts the unchanged ones. That
+// needs no Config.Exited, and also works for the files of another tool, because it puts nothing back.
 func (op *operation) startAfterStop(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
 	ctx, unwritten := hostfile.WithUnwrittenReport(ctx)
 	w, err := op.start(ctx, c, act)

@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,15 +26,21 @@ func TestJoinDeletesForceNewClusterBeforeItSplitsCluster(t *testing.T) {
 	})
 }
 
-// A manual recovery has left force-new-cluster in the running voter's file. Restart would drop it, but its settings fail.
+// A manual recovery has left force-new-cluster in the running voter's files. Restart would drop it, but its settings fail.
 func TestReturnToPreviousSettingsDoesNotForceNewCluster(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b, c := s.founder(), s.voter(), s.voter()
-		before := c.read(envFile)
+		before := c.startFiles()
 		stopWrites := s.startWrites(a, b, c)
-		c.run("echo ETCD_FORCE_NEW_CLUSTER=true >>" + envFile)
-		c.restartWithoutStoring(func() { c.spec.Settings["log-outputs"] = dataDir + "/member" }, options{}).fails("error Reverted: ")
-		require.Equal(t, before, c.read(envFile))
+		for _, force := range []string{
+			"echo ETCD_FORCE_NEW_CLUSTER=true >>" + envFile,
+			"sed -i 's/^ExecStart=.*/& --force-new-cluster/' " + unitFile + "; systemctl daemon-reload",
+		} {
+			c.run(force)
+			c.restartWithoutStoring(func() { c.spec.Settings["log-outputs"] = dataDir + "/member" }, options{}).fails("error Reverted: ")
+			require.NotRegexp(t, "(?i)force.new.cluster", c.startFiles())
+		}
+		require.Equal(t, strings.Fields(before), strings.Fields(c.startFiles()))
 		s.requireWrites(stopWrites(), a, b, c)
 	})
 }
