@@ -11,6 +11,7 @@ func replace(file) error {
 	return fmt.Errorf("files cannot be replaced atomically on Windows: %w", errors.ErrUnsupported)
 }
 
-func ownedByUser(fs.FileInfo) bool { return true }
+// OwnedByUser returns true, because this system has no numeric owners.
+func OwnedByUser(fs.FileInfo) bool { return true }
 
 func mayReplace(string) error { return replace(file{}) }
