@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"context"
 	"strconv"
 	"strings"
 
@@ -13,10 +14,12 @@ var _ hostfile.Former = (*hostFile)(nil)
 
 // SealedFor implements [hostfile.Former].
 func (h *hostFile) SealedFor() cluster.ID {
-	if now, _ := h.currentSettings(); !now.isSealed() { // an unreadable file is unsealed
+	now, _ := h.currentSettings() // an unreadable file is unsealed
+	id := h.WrittenFor()
+	if !now.isSealed() || blankLogIn(context.Background(), now.dataDir()) == id { // the member of a blank log has not joined here
 		return 0
 	}
-	return h.WrittenFor()
+	return id
 }
 
 // HowToForget implements [hostfile.Former]. Only a Spec can render a deleted file again.

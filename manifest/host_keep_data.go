@@ -18,7 +18,7 @@ func (h *hostFile) leavesData(ctx context.Context, now hostSettings, id cluster.
 	switch {
 	case h.rendered == nil || h.data.Dir == "" || !now.knowsDataDir() || now.dataDir() == h.data:
 		return false
-	case !holdsMember(ctx, h.data, id):
+	case !holdsDataOf(ctx, h.data, id):
 		return true
 	}
 	current, _ := now.dataDir().AppliedIndex(ctx) // an unreadable database counts as older
@@ -54,7 +54,7 @@ func (h *hostFile) settingsWithOtherData(ctx context.Context, configured hostfil
 		if now.dataDir() == h.data || !now.knowsDataDir() || !peerurl.SameSet(now.own().PeerURLs, peerURLs) {
 			continue
 		}
-		if data, _ := now.dataDir().Inspect(ctx); data.Kind == cluster.DataMember && !holdsMember(ctx, h.data, data.MemberID) {
+		if data, _ := now.dataDir().Inspect(ctx); data.Kind == cluster.DataMember && !holdsDataOf(ctx, h.data, data.MemberID) {
 			return now, true
 		}
 	}

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"strings"
@@ -72,7 +73,7 @@ func (e editedPod) filesFor(ctx context.Context, c hookCall) (service, error) {
 	}
 	data, err := e.edited(ctx, edit.values, edit.port)
 	if err == nil && edit.isNewMember() { // an annotation alone must not restart a member that has its data
-		data = podWithID(ctx, data, c.member.ID)
+		data = e.podOfNewMember(ctx, c, edit.before, data)
 	}
 	return service{{e.path, data, keepMode}}, err
 }
@@ -85,6 +86,22 @@ func (e editedPod) keepsBootstrapSettings(before hostSettings, start member.Star
 	sameMember := own.Name == start.Name && peerurl.SameSet(own.PeerURLs, start.PeerURLs)
 	kubeletHasPod := e.current() == e.path
 	return sameMember && kubeletHasPod && !before.memberFile().isUnfinishedFounding()
+}
+
+// podOfNewMember writes the member's ID into data. Beside an API server, a pod that stays sealed for a blank log gets only
+// a comment, and so remains the same pod: after a boot without this etcd, that kubelet starts no other one.
+func (e editedPod) podOfNewMember(ctx context.Context, c hookCall, before hostSettings, data []byte) []byte {
+	id := c.member.ID
+	commented := withID(slices.Clone(data), id)
+	switch staysSealed := before.isSealed() && bytes.Equal(data, before.pod.Data); {
+	case staysSealed && before.memberID == id:
+		return data
+	case staysSealed && c.NewLearner != nil && memberIDIn(commented) == id && besideAPIServer(e.path):
+		return commented
+	case bytes.Contains(data, []byte("# "+memberKey+": ")): // that comment takes precedence over the annotation
+		data = commented
+	}
+	return podWithID(ctx, data, id)
 }
 
 // podWithID writes the member's ID as an annotation. The kubelet then sees a new pod, which does

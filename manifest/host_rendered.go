@@ -163,7 +163,7 @@ func (r renderedFile) filesFor(ctx context.Context, c hookCall) (service, error)
 	s, start = s.keepingToken(old.memberFile(), start)
 	// If the unit hides the data, a member that restarts is assumed to have it.
 	assumesData := s.hiddenData() != nil && resumes(start)
-	hasData := assumesData || holdsMember(ctx, s.dataDirIn(r.form), start.MemberID)
+	hasData := assumesData || holdsDataOf(ctx, s.dataDirIn(r.form), start.MemberID)
 	initialCluster := old.initialClusterFor(ctx, start, hasData)
 	if initialCluster == "" && hasData {
 		initialCluster = onlySelf(start)

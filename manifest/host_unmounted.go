@@ -21,7 +21,7 @@ func (h *hostFile) checkDataIsNotUnmounted(ctx context.Context, _ hookCall) erro
 	if point == "" {
 		return nil
 	}
-	if data, _ := dir.Inspect(ctx); data.Kind == cluster.DataMember { // the operation decides on that data
+	if data, _ := dir.Inspect(ctx); data.Kind == cluster.DataMember && blankLogIn(ctx, dir) == 0 { // the operation decides on that data
 		return nil
 	}
 	return reason.Advise(fmt.Errorf("the disk that /etc/fstab mounts at %s is not mounted, and it can have the data of this host's member", point),
