@@ -76,11 +76,13 @@ func (h *hostFile) mayStartOnBlankLog(ctx context.Context, c hookCall) bool {
 	return startsMember && inTables(next.spec.Version) && next.admitsLearners(c.start.Members) && next.podUsesOwnFiles() && next.pod.hasOnlyKnownSettings()
 }
 
-// keepsFormerPod reports whether the kubelet may start a former sealed pod on the new log, instead of the pod in next.
-// Beside an API server, it would replace that pod only after the promotion, and so restart a voter without any check.
+// keepsFormerPod reports whether the kubelet may start a former pod on the new log, instead of the pod in next. Beside an
+// API server, it keeps even a pod whose file is gone until the promotion, and would then restart a voter without any check.
 func (h *hostFile) keepsFormerPod(next []byte) bool {
-	now, _ := h.currentSettings() // an unreadable file starts no pod
-	return now.isSealed() && h.BesideAPIServer() && !bytes.Equal(withID(slices.Clone(now.pod.Data), 0), withID(slices.Clone(next), 0))
+	now, _ := h.bytes() // an unreadable file differs
+	hadPod := h.content.inPlace() || datadir.Dir(h.data).WasUsed()
+	isSamePod := bytes.Equal(withID(now, 0), withID(slices.Clone(next), 0))
+	return hadPod && !isSamePod && h.BesideAPIServer()
 }
 
 // admitsLearners reports whether max-learners allows the learners in this list.

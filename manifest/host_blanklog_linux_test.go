@@ -348,6 +348,12 @@ func TestWipedNodeBesideAPIServerGetsBlankLogOnlyIfItsPodStaysSame(t *testing.T)
 	h.requireStart(true)
 	h.wipe()
 	h.requireStart(false)
+
+	t.Log("The kubelet may still have the pod whose file is gone and whose data is archived.")
+	h.wipe()
+	require.NoError(t, os.Remove(h.path))
+	require.NoError(t, os.Mkdir(filepath.Join(h.spec.DataDir, "member-archived-1"), 0o700))
+	h.requireStart(false)
 }
 
 func TestStartHookRefusesBlankLogOfOtherMemberOrOfOneThatHasRun(t *testing.T) {

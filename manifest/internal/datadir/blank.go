@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
@@ -26,6 +28,12 @@ func (d Dir) MayWriteBlankLog() bool {
 		return os.Geteuid() == 0 // the kubelet would create it for root
 	}
 	return err == nil && atomicfile.OwnedByUser(info) && info.Mode()&0o022 == 0
+}
+
+// WasUsed reports whether a server was started here. Even a refused start leaves the directory member, and an archive keeps that name.
+func (d Dir) WasUsed() bool {
+	entries, _ := os.ReadDir(d.Dir) // a missing directory is unused
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "member") })
 }
 
 // WriteBlankLog lets etcd start as this member, whatever its initial cluster is. That member must never have run.
