@@ -46,11 +46,12 @@ func TestNodeOfUnchangedKubeadmIsTakenOverRejoinsSealedAndStaysDownIfWiped(t *te
 		require.NotContains(t, c.etcdjoin(a, "restart"+asPod).succeeds(), "kubelet")
 		c.requireSealed(podFile)
 
-		s.logf("STAGE: a rejoin, with a restart of the kubelet when the call names it")
+		s.logf("STAGE: a rejoin that restarts neither the kubelet nor the new voter")
 		c.bootWiped()
-		c.try(c.commandLine(a, "join"+asPod+" --rejoin --timeout 6m")+` 2>&1 | while read -r line; do
-			echo "$line"; case $line in *warning*"restart the kubelet"*) systemctl restart kubelet ;; esac; done`).
-			succeeds("restart the kubelet", "the old server has ended", "voters: 3")
+		require.NotContains(t, c.etcdjoin(a, "join"+asPod+" --rejoin --timeout 6m").succeeds("voters: 3"), "the old server has ended")
+		pid := c.etcdPID()
+		c.await("journalctl _PID=$(pidof kubelet) | grep -q 'Successfully registered node'") // it has reached its API server
+		require.Equal(t, pid, c.etcdPID())
 		c.requireSealed(podFile)
 		s.requireWrites(stopWrites(), a, b, c)
 

@@ -1,7 +1,9 @@
 package hosts_test
 
 import (
+	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,6 +29,39 @@ func (h *host) settingsFile() string {
 		return envFile
 	}
 	return podFile
+}
+
+// hostWithoutBlankLog boots a host whose pod restarts for its seal, because another user may write to the data directory.
+func (s *site) hostWithoutBlankLog() *host {
+	h := s.host()
+	h.run("install -d -m 770 " + dataDir)
+	return h
+}
+
+// A voter applies no write while it hashes its keys.
+func TestPodStartsOnceSoThatNoVoterHashesDuringItsJoin(t *testing.T) {
+	const hashes = "etcd_mvcc_hash_rev_duration_seconds_count"
+	onSite(t, kubelet, func(s *site) {
+		a, b, c := s.founder(), s.host(), s.hostWithoutBlankLog()
+		for i := range 24 { // the library itself compares the keys of a smaller database
+			_, err := a.client().Put(t.Context(), fmt.Sprint("big/", i), strings.Repeat("v", 1<<20))
+			require.NoError(t, err)
+		}
+		a.outgrowLog()
+		before := a.metric(hashes)
+		require.NotContains(t, b.install("join", options{}).succeeds(), "its pod restarts once")
+		b.requireSealed(podFile)
+		require.Contains(t, b.read(podFile), "InitialCorruptCheck=true")
+		s.requireCluster(a, b)
+		require.Equal(t, before, a.metric(hashes))
+
+		s.logf("STAGE: each restart makes the other voters hash")
+		c.install("join", options{}).succeeds("its pod restarts once")
+		require.Greater(t, a.metric(hashes), before)
+		before = a.metric(hashes)
+		b.install("restart", options{}).succeeds()
+		require.Greater(t, a.metric(hashes), before)
+	})
 }
 
 // Only a and c have a write. If the wiped c started under its old ID, b and c would form a quorum without it.
@@ -107,7 +142,7 @@ func TestPromoterOnLearnersHostSealsPodAndPromotes(t *testing.T) {
 
 func TestInterruptedSealingOfPodIsCompletedByNextJoin(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
-		a, b := s.founder(), s.host()
+		a, b := s.founder(), s.hostWithoutBlankLog()
 		b.install("join", options{WithoutPodFile: "crash"}).fails("has disappeared")
 		b.powerCut()
 		a.put("while the learner is off")
@@ -115,7 +150,7 @@ func TestInterruptedSealingOfPodIsCompletedByNextJoin(t *testing.T) {
 		b.install("join", options{}).succeeds()
 		b.requireSealed(podFile)
 
-		c := s.host()
+		c := s.hostWithoutBlankLog()
 		c.install("join", options{WithoutPodFile: "cancel"}).fails("has disappeared")
 		c.run("test -e " + podFile)
 		c.install("join", options{}).succeeds()
@@ -127,7 +162,7 @@ func TestInterruptedSealingOfPodIsCompletedByNextJoin(t *testing.T) {
 // The kubelet is stopped after it has started the learner.
 func TestUnresponsiveKubeletLeavesLearnerRunningUntilNextJoin(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
-		a, b := s.founder(), s.host()
+		a, b := s.founder(), s.hostWithoutBlankLog()
 		const stopKubelet = "until pidof etcd; do sleep .2; done; systemctl stop kubelet"
 		b.install("join", options{AfterStart: stopKubelet}).fails("error NotLive: .*is not sealed: the kubelet did not stop the pod")
 		require.Contains(t, b.read(podFile), a.peerURL())

@@ -110,6 +110,12 @@ var table = []row{
 			"^(join|replace).*: the new server needs the voters' peer ports": "a firewall that also stops the new server looks the same",
 		},
 	},
+	{name: "static pod", program: runPods},
+	{
+		// The operator has moved the founder, and has corrected only the member list.
+		name:    "static pod beside a leader with an outdated initial-advertise-peer-urls",
+		program: runPodsWithOutdatedFounder,
+	},
 	{
 		// The firewall of the members admits only each other. Each call waits once for the ports, whatever their number.
 		name:    "caller in a container whose packets to the voters' peer ports are dropped",
