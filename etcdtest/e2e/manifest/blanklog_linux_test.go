@@ -3,6 +3,7 @@ package manifest_test
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,7 +18,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
-	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
 // A sealedHost joins with the whole config of a pod. Its kubelet reads the file only in the Start hook, so a join
@@ -55,7 +55,12 @@ func (h *sealedHost) join() error {
 		}
 		return hide(ctx)
 	}
-	config.Exited = func(context.Context) *cluster.ExitError { return h.process.exit() }
+	config.Exited = func(context.Context) *cluster.ExitError {
+		if h.process == nil {
+			return nil
+		}
+		return h.process.exit()
+	}
 	config.AcceptHazards = []string{"inconsistent-index"} // this etcd bug affects 3.5.0 after a crash
 	config.Observe = kit.LogEvents(h.t)
 	j, err := learner.NewJoiner(kit.NewClient(h.cluster), h.Name, config)
@@ -68,6 +73,16 @@ func (h *sealedHost) startedSealed() bool {
 	return strings.Contains(h.firstPod, "--initial-cluster="+h.Name+"="+h.PeerURL+"\n")
 }
 
+// startSending starts a cluster with TLS whose leader sends a new member its "log" or a "snapshot".
+func startSending(t *testing.T, release, source string) *etcdtest.Cluster {
+	shortLog, index := kit.SnapshotSettings(release)
+	c := etcdtest.Start(t, 2, etcdtest.WithVersion(release), etcdtest.WithTLS(), shortLog)
+	if source == "snapshot" {
+		c.PutIndex(index)
+	}
+	return c
+}
+
 func TestPodOfEachReleaseStartsSealedOnBlankLogAndExitsAfterWipe(t *testing.T) {
 	level.Need(t, level.Medium)
 	for _, r := range kit.RepeatedReleases(t) {
@@ -75,12 +90,7 @@ func TestPodOfEachReleaseStartsSealedOnBlankLogAndExitsAfterWipe(t *testing.T) {
 			t.Run(r.Name+" from "+source, func(t *testing.T) {
 				kit.SkipUnlessBuilt(t, r.Name)
 				t.Parallel()
-				shortLog, index := kit.SnapshotSettings(r.Name)
-				c := etcdtest.Start(t, 2, etcdtest.WithVersion(r.Name), etcdtest.WithTLS(), shortLog)
-				if source == "snapshot" {
-					c.PutIndex(index)
-				}
-				h := newSealedHost(t, c, r)
+				h := newSealedHost(t, startSending(t, r.Name, source), r)
 				require.NoError(t, h.join())
 				require.True(t, h.startedSealed(), h.firstPod)
 				assert.Equal(t, h.firstPod, h.read())
@@ -138,13 +148,29 @@ func TestPodThatEtcdWouldNotAdmitExitsWithEtcdsOwnErrorAndLeavesNoLog(t *testing
 // Only the running server can show that the tag is wrong.
 func TestOlderReleaseThanItsImageTagExitsOnBlankLogBeforePromotion(t *testing.T) {
 	level.Need(t, level.Large)
-	h := newSealedHost(t, etcdtest.Start(t, 1), kit.Release{Name: "3.6.18"})
-	h.spec.Version, h.spec.Pod.Image = etcdversion.MustParse(kit.NewestRelease), "registry.k8s.io/etcd:"+kit.NewestRelease
-	var exit *cluster.ExitError
-	require.ErrorAs(t, h.join(), &exit)
-	assert.True(t, h.startedSealed())
-	assert.Contains(t, h.process.output(), "invalid downgrade")
-	assert.Nil(t, kit.MemberOf(t, h.cluster, h.Server))
+	for tag, release := range map[string]string{"3.5.37": "3.4.13", "3.6.18": "3.5.37", kit.NewestRelease: "3.6.18"} {
+		for _, source := range []string{"log", "snapshot"} {
+			t.Run(release+" from "+source, func(t *testing.T) {
+				t.Parallel()
+				h := newSealedHost(t, startSending(t, tag, source), kit.Release{Name: tag})
+				h.spec.Without = []string{"initial-corrupt-check", "watch-progress-notify-interval"} // their flags differ between the releases
+				binary := etcdtest.Binary(t, release)
+				h.form.boot = func(h *host) (*exec.Cmd, error) {
+					cmd, err := bootPod(h)
+					if err == nil {
+						cmd.Path = binary
+					}
+					return cmd, err
+				}
+				var exit *cluster.ExitError
+				require.ErrorAs(t, h.join(), &exit)
+				assert.True(t, h.startedSealed())
+				assert.Regexp(t, "invalid downgrade|cannot be downgraded", exit.Output)
+				listed := kit.MemberOf(t, h.cluster, h.Server) // the undo keeps a learner that has published its name
+				assert.True(t, listed == nil || listed.IsLearner)
+			})
+		}
+	}
 }
 
 func TestJoinStartsNoVoterOnCopyOfItsBlankLog(t *testing.T) {
