@@ -25,7 +25,7 @@ func (h *hostFile) SealedFor() cluster.ID {
 // HowToForget implements [hostfile.Former]. Only a Spec can render a deleted file again.
 func (h *hostFile) HowToForget() string {
 	if h.rendered == nil {
-		return "delete the line with " + memberKey + " from " + h.current()
+		return "delete each line with " + memberKey + " from " + h.current()
 	}
 	return "delete " + h.current()
 }
