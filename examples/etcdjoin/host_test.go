@@ -88,7 +88,7 @@ func TestRejoinIfWipedReplacesWipedMemberAndKeepsRemovedHostOut(t *testing.T) {
 		writeFile(t, dir, "etcd.env", env)
 		f.Removed(4)
 		f.expect(exitcode.Operator, join)
-		assert.Regexp(t, "stays out.*run etcdjoin join once with --rejoin\n", f.stderr.String())
+		assert.Regexp(t, "stays out.*run etcdjoin join once with --rejoin; if the cluster was founded again, delete each line with .*etcd.env, and run the command again\n", f.stderr.String())
 	})
 }
 
