@@ -125,6 +125,7 @@ type deployedHost struct {
 	unlock  func()               // nil while etcd is down
 	change  func(*member.Config) // changes the config of each call; may be nil
 	warned  string               // the warnings of the last call
+	runErr  error                // the result of each request to start etcd
 }
 
 func onDeployedHost(t *testing.T, d deployment, test func(*deployedHost)) {
@@ -173,7 +174,10 @@ func (h *deployedHost) stopEtcd() {
 }
 
 func (h *deployedHost) systemctl(_ context.Context, _ string, args ...string) error {
-	if (args[0] == "stop" || args[0] == "disable") && args[len(args)-1] == filepath.Base(h.runs) {
+	if args[0] != "stop" && args[0] != "disable" {
+		return h.runErr
+	}
+	if args[len(args)-1] == filepath.Base(h.runs) {
 		h.stopEtcd()
 	}
 	return nil
@@ -187,7 +191,7 @@ func (h *deployedHost) readyMade(kind string) (member.Config, error) {
 	case "StaticPod":
 		return h.spec.StaticPod(h.at(hooksPod)), nil
 	case "ConfigFile":
-		run, stop := func(context.Context, bool) error { return nil }, func(context.Context) error { h.stopEtcd(); return nil }
+		run, stop := func(context.Context, bool) error { return h.runErr }, func(context.Context) error { h.stopEtcd(); return nil }
 		return h.spec.ConfigFile(h.at(hooksConfigFile), run, stop), nil
 	case "Process":
 		return h.spec.Process(h.at(hooksConfigFile), &Process{Program: h.at("etcd")}), nil
