@@ -36,6 +36,9 @@ import (
 //	the learners are at most max-learners      admitsLearners
 //
 // Otherwise etcd starts from the whole member list, and reports the fault itself.
+//
+// The log stays behind if the data's path or mount changes before the learner has run. The seal would not keep the later
+// voter from starting on it. So the hook first records the learner's ID, and that ID never starts on another directory.
 
 // withBlankLog writes the blank log of a new learner if that is safe, and returns c with the files for the data that exists then.
 func (h *hostFile) withBlankLog(ctx context.Context, c hookCall) (hookCall, error) {
@@ -52,9 +55,27 @@ func (h *hostFile) withBlankLog(ctx context.Context, c hookCall) (hookCall, erro
 	case own.Started() || !own.Learner:
 		return c, errStartsEmpty(own, h.data)
 	case unreachable == nil && dir.MayWriteBlankLog():
-		_ = dir.WriteBlankLog(c.start.ClusterID, c.member.ID) // without that log, etcd creates its own
+		h.writeBlankLog(ctx, c)
 	}
 	return h.withFiles(ctx, c)
+}
+
+// writeBlankLog ignores failures, because etcd creates its own log if there is none.
+func (h *hostFile) writeBlankLog(ctx context.Context, c hookCall) {
+	if recordID(blankName(h.path), c.member.ID) == nil {
+		_ = datadir.Dir(h.data).WriteBlankLog(c.start.ClusterID, c.member.ID)
+	}
+	if !holdsMember(ctx, h.data, c.member.ID) {
+		_ = os.Remove(blankName(h.path)) // otherwise the next call replaces the learner
+	}
+}
+
+// AbandonedLog implements [hostfile.Former].
+func (h *hostFile) AbandonedLog(ctx context.Context) cluster.ID {
+	if id := h.recordedID(blankName(h.path)); id != 0 && h.data.Dir != "" && !holdsMember(ctx, h.data, id) {
+		return id
+	}
+	return 0
 }
 
 // mayStartOnBlankLog reports whether this host would certainly run the sealed pod on a blank log.
@@ -147,10 +168,13 @@ func holdsDataOf(ctx context.Context, dir DataDir, id cluster.ID) bool {
 }
 
 // checkBlankLog finds a blank log that belongs to another member, or whose member has run. That refuses even a voter
-// that the quorum needs, because it would vote without the writes that it has acknowledged.
-func (*hostFile) checkBlankLog(ctx context.Context, c hookCall) error {
+// that the quorum needs, because it would vote without the writes that it has acknowledged. It also finds an abandoned log.
+func (h *hostFile) checkBlankLog(ctx context.Context, c hookCall) error {
 	dir := c.next.dataDir()
 	switch id := blankLogIn(ctx, dir); {
+	case id == 0 && !resumes(c.start) && c.member.ID != 0 && h.AbandonedLog(ctx) == c.member.ID: // only for a start outside a join
+		return reason.Advise(reason.Wrapf(reason.ErrDataLost, "%s lacks the blank log that was written for %s, so etcd was not started", h.data.Dir, c.member),
+			"call Join, which adds the learner again with a new ID")
 	case id == 0:
 		return nil
 	case id != c.member.ID:

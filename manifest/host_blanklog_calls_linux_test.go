@@ -3,6 +3,7 @@ package manifest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -55,6 +56,7 @@ func (h *blankLogHost) inLog() cluster.ID { return blankLogIn(h.t.Context(), h.s
 func (h *blankLogHost) crashAfterStart() cluster.ID {
 	start, err := h.joiner().Add(h.t.Context(), sealedURL)
 	require.NoError(h.t, err)
+	require.NoError(h.t, recordID(blankName(h.path), start.MemberID))
 	writeBlankLog(h.t, h.spec.dataDir(), start.ClusterID, start.MemberID)
 	require.NoError(h.t, h.spec.StaticPod(h.path).CallStart(h.t.Context(), start))
 	require.True(h.t, h.isSealed())
@@ -185,6 +187,35 @@ func TestJoinContinuesOnOwnBlankLogAndDiscardsThatOfOtherMember(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The log is hidden, as below a mount, or at the former path.
+func TestLearnerGetsNewIDIfItsBlankLogHasLeftDataDirectory(t *testing.T) {
+	hideLog := func(h *blankLogHost) cluster.ID {
+		id := h.crashAfterStart()
+		require.NoError(h.t, os.Rename(filepath.Join(h.spec.DataDir, "member"), filepath.Join(h.t.TempDir(), "member")))
+		return id
+	}
+	for verb, call := range startingCalls {
+		for _, atBoot := range []bool{false, true} {
+			t.Run(fmt.Sprint(verb, " atBoot=", atBoot), func(t *testing.T) {
+				onBlankLogHost(t, func(t *testing.T, h *blankLogHost) {
+					id := hideLog(h)
+					h.config.RejoinIfWiped = atBoot
+					require.ErrorIs(t, call(t.Context(), h, id), errStartReached)
+					_, listed := h.cluster.Member(id)
+					assert.False(t, listed)
+					assert.Equal(t, []observedStart{{mayWriteIt: true}}, h.starts)
+				})
+			})
+		}
+	}
+	onBlankLogHost(t, func(t *testing.T, h *blankLogHost) {
+		id := hideLog(h)
+		start, err := h.joiner().Add(t.Context(), sealedURL)
+		require.NoError(t, err)
+		assert.NotEqual(t, id, start.MemberID)
+	})
 }
 
 func TestAddAndReplaceDiscardBlankLogOfOtherClusterAndPlanKeepsIt(t *testing.T) {

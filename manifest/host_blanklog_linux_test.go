@@ -315,11 +315,26 @@ func TestRepeatedStartCompletesSealedPodAfterKillAtEachStep(t *testing.T) {
 }
 
 // The learner may have acknowledged entries before it published its name.
-func TestLearnerWhosePodExistsGetsNoSecondBlankLog(t *testing.T) {
+func TestLearnerWhosePodExistsGetsNoBlankLog(t *testing.T) {
+	h := onNewPodHost(t, TLS{})
+	h.voters[0].silent = true
+	h.requireStart(false)
+	h.voters[0].silent = false
+	h.requireStart(false)
+}
+
+func TestStartHookRefusesOtherDirectoryForLearnerOfBlankLog(t *testing.T) {
 	h := onNewPodHost(t, TLS{})
 	h.requireStart(true)
-	require.NoError(t, os.RemoveAll(filepath.Join(h.spec.DataDir, "member")))
-	h.requireStart(false)
+	pod := read(t, h.path)
+	h.spec.DataDir = filepath.Join(t.TempDir(), "other")
+	err := h.start()
+	require.ErrorIs(t, err, member.ErrDataLost)
+	assert.ErrorContains(t, err, "lacks the blank log")
+	assert.Equal(t, pod, read(t, h.path))
+
+	h.own.ID++
+	require.NoError(t, h.start())
 }
 
 func TestWipedNodeBesideAPIServerGetsBlankLogOnlyIfItsPodStaysSame(t *testing.T) {

@@ -31,14 +31,18 @@ func (h *hostFile) HowToForget() string {
 }
 
 // GiveUp implements [hostfile.Former].
-func (h *hostFile) GiveUp(id cluster.ID) error {
-	_, err := WriteFile(givenUpName(h.path), []byte(id.String()+"\n"))
+func (h *hostFile) GiveUp(id cluster.ID) error { return recordID(givenUpName(h.path), id) }
+
+func recordID(path string, id cluster.ID) error {
+	_, err := WriteFile(path, []byte(id.String()+"\n"))
 	return err
 }
 
 // GivenUp implements [hostfile.Former].
-func (h *hostFile) GivenUp() cluster.ID {
-	record, _ := location{h.form, givenUpName(h.path)}.bytes() // an unreadable record names no member
+func (h *hostFile) GivenUp() cluster.ID { return h.recordedID(givenUpName(h.path)) }
+
+func (h *hostFile) recordedID(path string) cluster.ID {
+	record, _ := location{h.form, path}.bytes() // an unreadable record names no member
 	id, err := strconv.ParseUint(strings.TrimSpace(string(record)), 16, 64)
 	if err != nil {
 		return 0

@@ -40,7 +40,7 @@ func (k kubeletSupervisor) remove(ctx context.Context) error {
 	if err := k.file.keepCopies(); err != nil { // the server must stop nevertheless
 		return errors.Join(err, atomicfile.Rename(current, stoppedName(k.path)))
 	}
-	return errors.Join(mapped([]string{sealingName(k.path), current, stoppingName(k.path), untriedName(k.path)}, atomicfile.Remove)...)
+	return errors.Join(mapped([]string{sealingName(k.path), current, stoppingName(k.path), untriedName(k.path), blankName(k.path)}, atomicfile.Remove)...)
 }
 
 // stopMember hides the file for a program that calls the Stop hook. For a running member it also leaves .NAME.stopping.

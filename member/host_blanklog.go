@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -50,6 +51,17 @@ func withoutBlankLog(data cluster.DataInfo) cluster.DataInfo {
 
 // ignoredLog returns the member whose blank log [inspect] has left out of data; 0 if there is none.
 func ignoredLog(data cluster.DataInfo) cluster.ID { return cluster.ID(carry.Get(data).Ignored) }
+
+// memberOfLog returns the member of the data, or of its blank log.
+func memberOfLog(data cluster.DataInfo) cluster.ID { return cmp.Or(data.MemberID, ignoredLog(data)) }
+
+// abandonedLog reads the learner whose blank log is missing from the data directory; 0 unless the rules need it.
+func (h *host) abandonedLog(ctx context.Context, c decide.Case) (id cluster.ID) {
+	if file, remembers := h.file().(hostfile.Former); remembers && decide.NeedsAbandonedLog(c) {
+		id, _ = hook.Call(ctx, func(ctx context.Context) (cluster.ID, error) { return file.AbandonedLog(ctx), nil }) // no change follows the end of ctx
+	}
+	return id
+}
 
 // discardOtherBlankLog prepares the start of m. A server on the blank log of another member is stopped first: it knows
 // no peer, and so never learns of its removal.

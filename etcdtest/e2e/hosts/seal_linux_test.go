@@ -3,10 +3,12 @@ package hosts_test
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/writes"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -65,6 +67,40 @@ func TestPodStartsOnceSoThatNoVoterHashesDuringItsJoin(t *testing.T) {
 }
 
 // Only a and c have a write. If the wiped c started under its old ID, b and c would form a quorum without it.
+// leaveBlankLog interrupts a join after it has written the blank log and the pod, while the kubelet is stopped.
+func (h *host) leaveBlankLog(voter *host) (learner uint64) {
+	h.run("systemctl stop kubelet")
+	h.install("join", options{KillAt: member.Started}).fails("killed at")
+	h.requireSealed(podFile)
+	members := voter.memberList().Members
+	return members[slices.IndexFunc(members, (*pb.Member).GetIsLearner)].ID
+}
+
+// With the former ID, a return to the former path would start the voter without its writes.
+func TestLearnerGetsNewIDIfDataDirectoryChangesAfterItsBlankLog(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.founder(), s.host()
+		former := b.leaveBlankLog(a)
+		b.spec.DataDir = dataDir + "2"
+		b.install("join", options{AfterStart: "systemctl start kubelet"}).succeeds("lacks the blank log")
+		s.requireCluster(a, b)
+		require.NotEqualValues(t, former, b.memberID())
+		b.run("test ! -e /etc/kubernetes/manifests/.etcd.yaml.blank")
+	})
+}
+
+func TestJoinStopsRemovedLearnerThatRunsOnItsBlankLog(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.founder(), s.host()
+		_, err := a.client().MemberRemove(t.Context(), b.leaveBlankLog(a))
+		require.NoError(t, err)
+		b.run("systemctl start kubelet")
+		b.awaitPeerPort()
+		b.install("join", options{}).succeeds()
+		s.requireCluster(a, b)
+	})
+}
+
 func TestWipedVoterStaysDownAndAcknowledgedWriteSurvives(t *testing.T) {
 	const bootIsComplete = "systemctl is-active multi-user.target"
 	underBoth(t, func(t *testing.T, s *site) {
