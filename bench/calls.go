@@ -18,6 +18,7 @@ const (
 	callTime  = "time of the call"
 	callWaits = "calls with the publish wait"
 	downtime  = "downtime of the voter"
+	callStall = "longest write stall in the call"
 )
 
 const callTimeout = 5 * time.Minute
@@ -26,8 +27,10 @@ const callTimeout = 5 * time.Minute
 type call struct {
 	title   string
 	rounds  int
-	measure func(s *site, ctx context.Context, title string, w method)
+	measure measurement
 }
+
+type measurement func(s *site, ctx context.Context, title string, w method)
 
 // calls has the replacements last, because the baseline's new hosts lack the file that a restart needs.
 var calls = []call{
@@ -40,12 +43,22 @@ var calls = []call{
 	{"rejoin after a wipe", 1, (*site).rejoin},
 }
 
+// callsUnderWrites has the calls that stop or remove a running voter.
+var callsUnderWrites = []call{
+	{"Restart of a follower", 3, (*site).restartOne},
+	{"Restart of the leader", 3, asLeader((*site).restartOne)},
+	{"Leave of a follower", 3, (*site).leaveOne},
+	{"Leave of the leader", 3, asLeader((*site).leaveOne)},
+	{"Replace of a follower", 3, (*site).replace},
+	{"Replace of the leader", 3, asLeader((*site).replace)},
+}
+
 func runCalls(b *bench) { b.foundAndMeasure(calls) }
 
 // foundAndMeasure also measures the founding, which has no large variant because a new cluster has no data.
 func (b *bench) foundAndMeasure(measured []call) {
 	for round := range b.rounds(1, 7) {
-		for _, w := range bothInTurn(round) {
+		for _, w := range inTurn(round, ours, unchecked) {
 			b.apart(func(b *bench) { b.found(w) })
 		}
 	}
@@ -59,15 +72,26 @@ func runLargeCalls(b *bench) {
 	}).measure(calls)
 }
 
-// bothInTurn returns the order of the library and the baseline in a round.
-func bothInTurn(round int) []method {
-	return pick(round%2 == 0, []method{ours, unchecked}, []method{unchecked, ours})
+func runCallsUnderWrites(b *bench) { b.measureUnderWrites(smallKeys, putSmallKeys, callsUnderWrites) }
+
+func (b *bench) measureUnderWrites(size string, loadData func(*etcdtest.Cluster), measured []call) {
+	s := b.newSite(size, loadData)
+	s.written = true
+	s.measure(measured)
+}
+
+// asLeader makes the method's host the leader before it is measured.
+func asLeader(measure measurement) measurement {
+	return func(s *site, ctx context.Context, title string, w method) {
+		s.moveLeader(ctx, s.hosts[follower(w)])
+		measure(s, ctx, title, w)
+	}
 }
 
 func (s *site) measure(measured []call) {
 	for _, c := range measured {
 		for round := range s.rounds(1, c.rounds) {
-			for _, w := range bothInTurn(round) {
+			for _, w := range inTurn(round, ours, unchecked) {
 				ctx, cancel := context.WithTimeout(s.Context(), callTimeout)
 				s.settle(ctx)
 				c.measure(s, ctx, c.title, w)
@@ -84,7 +108,7 @@ func (b *bench) found(w method) {
 	s := &site{bench: b, size: emptyCluster, servers: b.start(0)}
 	s.hosts = []*host{s.another(), s.another(), s.another()} // the library checks that none of them has a cluster
 	h := s.hosts[0]
-	s.timed("founding", w, s.hosts, func() error {
+	s.timed("founding", w, func() error {
 		if w.name == unchecked.name {
 			return foundUnchecked(ctx, h)
 		}
@@ -97,7 +121,7 @@ func (b *bench) found(w method) {
 
 func (s *site) boot(ctx context.Context, title string, w method) {
 	h := s.hosts[follower(w)]
-	s.timed(title, w, s.hosts, func() error {
+	s.timed(title, w, func() error {
 		if w.name == unchecked.name {
 			return bootUnchecked(ctx, h)
 		}
@@ -128,7 +152,7 @@ func (s *site) restartAll(ctx context.Context, title string, w method) {
 }
 
 func (s *site) restart(ctx context.Context, title string, w method, hosts ...*host) {
-	s.timed(title, w, hosts, func() error {
+	s.timed(title, w, func() error {
 		if w.name == unchecked.name {
 			return restartUnchecked(ctx, hosts...)
 		}
@@ -144,12 +168,27 @@ func (s *site) restart(ctx context.Context, title string, w method, hosts ...*ho
 	})
 }
 
+// leaveOne removes the method's follower. A new host joins after the measurement.
+func (s *site) leaveOne(ctx context.Context, title string, w method) {
+	h := s.hosts[follower(w)]
+	id := s.id(ctx, h)
+	s.timed(title, w, func() error {
+		if w.name == unchecked.name {
+			return s.leaveUnchecked(ctx, id, h)
+		}
+		return withJoiner(s, h, func(j *learner.LearnerJoiner) (any, error) { return nil, j.Leave(ctx) })
+	})
+	s.wipe(ctx, h)
+	s.hosts[follower(w)] = s.another()
+	s.must(s.joinOn(ctx, s.hosts[follower(w)]))
+}
+
 // replace replaces the method's follower with a new host. It stops the old server after the measurement.
 func (s *site) replace(ctx context.Context, title string, w method) {
 	old, h := s.hosts[follower(w)], s.another()
 	id := s.id(ctx, old)
 	s.hosts[follower(w)] = h
-	s.timed(title, w, s.hosts, func() error {
+	s.timed(title, w, func() error {
 		if w.name == unchecked.name {
 			return s.replaceUnchecked(ctx, id, old, h)
 		}
@@ -169,7 +208,7 @@ func (s *site) rejoin(ctx context.Context, title string, w method) {
 	h := s.hosts[follower(w)]
 	id := s.id(ctx, h)
 	s.wipe(ctx, h)
-	s.timed(title, w, s.hosts, func() error {
+	s.timed(title, w, func() error {
 		if w.name == unchecked.name {
 			return s.replaceUnchecked(ctx, id, h, h)
 		}

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"io"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
-	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
 func TestEachCallHasFigureForLibraryAndBaseline(t *testing.T) {
@@ -36,14 +33,27 @@ func TestEachCallHasFigureForLibraryAndBaseline(t *testing.T) {
 	assert.Regexp(t, downtime+`( \| [0-9.]+){3} \|`, tables)
 }
 
+func TestCallsUnderWritesHaveStallForLibraryAndBaseline(t *testing.T) {
+	level.Need(t, level.Large)
+	t.Cleanup(loopback.CloseIdleConnections)
+	measured := pick(level.Has(level.All), callsUnderWrites, callsUnderWrites[3:4]) // the others take two minutes
+	o, err := parse([]string{"-runs=1"})
+	require.NoError(t, err)
+	res, err := o.runScenario(t.Context(), scenario{run: func(b *bench) { b.measureUnderWrites(thousandWrites, putThousandWrites, measured) }}, io.Discard)
+	require.NoError(t, err)
+
+	tables := (&report{Results: []result{res}}).callsTable()
+	t.Log(tables)
+	for _, c := range measured {
+		assert.Regexp(t, c.title+", "+thousandWrites+`.*\n(.*\n)?\| ↳ `+callStall+`( \| [0-9.]+ \(\d+ in 1\)){2} \| [0-9.e+]+ \|`, tables)
+	}
+}
+
 func TestRefusedPublishRequestIsNoPublishWait(t *testing.T) {
 	line := func(err string) string {
 		return `{"msg":"` + logPublishFailed + `","error":"etcdserver: ` + err + "\"}\n"
 	}
-	h := &host{process: &manifest.Process{Log: filepath.Join(t.TempDir(), "etcd.log")}}
-	log := line("too many requests") + line("request timed out, possibly due to connection lost")
-	require.NoError(t, os.WriteFile(h.process.Log, []byte(log), 0o600))
-	assert.Equal(t, 1, h.publishWaits())
+	assert.Equal(t, 1, publishWaits(line("too many requests")+line("request timed out, possibly due to connection lost")))
 }
 
 func TestDowntimeHasOwnRowAndGoal(t *testing.T) {

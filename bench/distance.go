@@ -34,7 +34,7 @@ var removals = map[string]func(context.Context, caller, *etcdtest.Server) error{
 // and each call runs on the host of the member that it adds or removes.
 func runDistance(b *bench) {
 	for round := range b.rounds(1, 5) {
-		for _, w := range inTurn(round) {
+		for _, w := range inTurn(round, compared...) {
 			b.apart(func(b *bench) { b.growAtDistance(w) })
 		}
 	}
@@ -42,12 +42,12 @@ func runDistance(b *bench) {
 
 func (b *bench) growAtDistance(w method) {
 	sites := b.startSites()
-	second, third := sites.newHost("second"), sites.newHost("third")
-	if b.joinFrom(distantSecond, w, sites.callerOn(second), second).failed {
+	second, third := sites.newServer("second"), sites.newServer("third")
+	if b.joinFrom(distantSecond, w, sites.callerOn(second), b.newHost(sites.Cluster, second)).failed {
 		return
 	}
 	sites.voters = append(sites.voters, second)
-	if b.joinFrom(distantThird, w, sites.callerOn(third), third).failed {
+	if b.joinFrom(distantThird, w, sites.callerOn(third), b.newHost(sites.Cluster, third)).failed {
 		return
 	}
 	sites.voters = append(sites.voters, third)
@@ -80,7 +80,7 @@ func (b *bench) startSites() *sites {
 	return s
 }
 
-func (s *sites) newHost(name string) *etcdtest.Server {
+func (s *sites) newServer(name string) *etcdtest.Server {
 	host := s.NewServer(name)
 	host.Link().Delay(roundTrip / 2)
 	host.ClientURLs() // creates its link

@@ -31,9 +31,9 @@ func (b *bench) joinFour(scenario string, w method) {
 	errs, voting := make([]error, joiners), make([]time.Time, joiners)
 	var wg sync.WaitGroup
 	for i := range joiners {
-		s := c.NewServer(fmt.Sprintf("joiner-%d", i+1))
+		h := b.newHost(c, c.NewServer(fmt.Sprintf("joiner-%d", i+1)))
 		wg.Go(func() {
-			m, err := w.join(ctx, nearby(c), s)
+			m, err := w.join(ctx, nearby(c), h)
 			errs[i], voting[i] = err, m.promoted
 		})
 	}

@@ -36,7 +36,7 @@ func (r *report) judge() []verdict {
 			vs = append(vs, r.judgeWithoutWait(scenario, stallWithoutWait, stall))
 		}
 	}
-	for _, f := range r.figures(longestStall) {
+	for _, f := range r.processStalls() {
 		limit := stall
 		switch f.Scenario { // the oracle compares no keys
 		case youngCluster:
@@ -46,6 +46,10 @@ func (r *report) judge() []verdict {
 			continue
 		}
 		vs = append(vs, r.judgeRelative(f.Scenario, f.What, limit))
+	}
+	if r.joins(largePod, ours).rounds() > 0 {
+		vs = append(vs, r.judgeRelative(largePod, longestStall, relative{to: unsealed, factor: 2}),
+			relative{to: unsealed, factor: 1.15}.judge(largePod, "time until it serves", r.joins(largePod, ours).all(), r.joins(largePod, unsealed).all()))
 	}
 	for _, f := range r.figures(allVoting) {
 		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{to: safe, factor: 1.05}))
@@ -87,7 +91,10 @@ func (r *report) judgeWithoutWait(scenario, what string, l relative) verdict {
 }
 
 func (r *report) judgeRelative(scenario, what string, l relative) verdict {
-	library, other := r.sample(scenario, what, ours), r.sample(scenario, what, l.to)
+	return l.judge(scenario, what, r.sample(scenario, what, ours), r.sample(scenario, what, l.to))
+}
+
+func (l relative) judge(scenario, what string, library, other sample) verdict {
 	if len(library) == 0 || len(other) == 0 {
 		return verdict{goal: l.describe(scenario, what), result: "not judged: a method has no sample"}
 	}

@@ -53,9 +53,9 @@ func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 var compared = []method{ours, kubeadm, safe}
 
 // inTurn returns the order of the methods in a round. Each round begins with another one.
-func inTurn(round int) []method {
-	first := round % len(compared)
-	return slices.Concat(compared[first:], compared[:first])
+func inTurn(round int, methods ...method) []method {
+	first := round % len(methods)
+	return slices.Concat(methods[first:], methods[:first])
 }
 
 func runEmpty(b *bench) {
@@ -71,7 +71,7 @@ func putThousandWrites(c *etcdtest.Cluster) { c.PutIndex(1000) }
 // Adding a voter directly blocks writes for nine seconds, so that method gets only three rounds.
 func (b *bench) roundsOnNewClusters(scenario string, rounds int, loadData func(*etcdtest.Cluster)) {
 	for round := range rounds {
-		methods := inTurn(round)
+		methods := inTurn(round, compared...)
 		if round < 3 {
 			methods = append(methods, old)
 		}
@@ -79,7 +79,7 @@ func (b *bench) roundsOnNewClusters(scenario string, rounds int, loadData func(*
 			b.apart(func(b *bench) {
 				c := b.start(1)
 				loadData(c)
-				b.join(scenario, w, c, c.NewServer("joiner"))
+				b.join(scenario, w, c, b.newHost(c, c.NewServer("joiner")))
 			})
 		}
 	}
@@ -94,7 +94,7 @@ func runData(b *bench, mib int) {
 	discarded := &bench{options: b.options, session: b.session, result: &result{}}
 	discarded.joinAndLeave(ofSize(mib), safe, c)
 	for round := range b.rounds(3, minRounds) {
-		for _, w := range inTurn(round) {
+		for _, w := range inTurn(round, compared...) {
 			b.joinAndLeave(ofSize(mib), w, c)
 		}
 	}
@@ -102,9 +102,9 @@ func runData(b *bench, mib int) {
 
 // joinAndLeave measures a join and then removes the new member.
 func (b *bench) joinAndLeave(scenario string, w method, c *etcdtest.Cluster) {
-	s := c.NewServer("joiner")
-	b.join(scenario, w, c, s)
-	b.leave(c, s)
+	h := b.newHost(c, c.NewServer("joiner"))
+	b.join(scenario, w, c, h)
+	b.leave(c, h)
 }
 
 // An outcome describes a join that has ended.
@@ -115,29 +115,27 @@ type outcome struct {
 }
 
 // join measures one join of a nearby caller.
-func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) outcome {
-	return b.joinFrom(scenario, w, nearby(c), s)
+func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, h *host) outcome {
+	return b.joinFrom(scenario, w, nearby(c), h)
 }
 
 // joinFrom measures one join. Failures of the other methods are counted in the result.
-func (b *bench) joinFrom(scenario string, w method, from caller, s *etcdtest.Server) outcome {
+func (b *bench) joinFrom(scenario string, w method, from caller, h *host) outcome {
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	defer cancel()
-	m, err := w.join(ctx, from, s)
+	m, err := w.join(ctx, from, h)
 	if err == nil && m.promoted.IsZero() {
 		return outcome{}
 	}
 	if err == nil && m.serving.IsZero() {
-		err = awaitServing(ctx, from.cluster, s)
+		err = awaitServing(ctx, from.cluster, h.address)
 		m.serving = time.Now()
 	}
 	if err != nil {
 		b.lost(scenario, w, err)
 		return outcome{failed: true}
 	}
-	waited, err := repeatedPublish(ctx, s)
-	b.must(err)
-	serves, what := m.serving.Sub(m.called), serveTime
+	serves, what, waited := m.serving.Sub(m.called), serveTime, publishWaits(h.log()) > 0
 	if waited {
 		what = serveTimeWithWait
 	}
@@ -146,37 +144,37 @@ func (b *bench) joinFrom(scenario string, w method, from caller, s *etcdtest.Ser
 	return outcome{serves: serves, waited: waited}
 }
 
-// newJoiner returns a server with its data in memory if the machine allows that. On the voters' disk, its
+// newJoiner returns a host with its data in memory if the machine allows that. On the voters' disk, its
 // snapshot would delay their log, which cannot happen between two hosts.
-func (b *bench) newJoiner(c *etcdtest.Cluster) *etcdtest.Server {
+func (b *bench) newJoiner(c *etcdtest.Cluster) *host {
 	s := c.NewServer("joiner")
 	if dir, err := os.MkdirTemp("/dev/shm", "etcdjoin-bench-"); err == nil {
-		b.Cleanup(func() { s.Kill(); _ = os.RemoveAll(dir) })
+		b.Cleanup(func() { _ = os.RemoveAll(dir) })
 		s.Dir = filepath.Join(dir, "data")
 	}
-	return s
+	return b.newHost(c, s)
 }
 
 // lost counts a failed join. A failure of this library ends the scenario.
 func (b *bench) lost(scenario string, w method, err error) {
-	if w.name == ours.name || b.Context().Err() != nil {
+	if w.name == ours.name || w.name == unsealed.name || b.Context().Err() != nil {
 		b.Fatalf("%s, %s: %w", scenario, w.name, err)
 	}
 	b.result.Lost = append(b.result.Lost, fmt.Sprintf("%s, %s: %v", scenario, w.name, err))
 }
 
 // leave removes a member and its server.
-func (b *bench) leave(c *etcdtest.Cluster, s *etcdtest.Server) {
+func (b *bench) leave(c *etcdtest.Cluster, h *host) {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
-	for b.removed(ctx, c.Client(), s.PeerURL) != nil { // a voter that is still catching up can delay the removal
+	for b.removed(ctx, c.Client(), h.address.PeerURL) != nil { // a voter that is still catching up can delay the removal
 		if ctx.Err() != nil {
 			b.Fatalf("the joiner could not be removed again: %w", context.Cause(ctx))
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	s.Kill()
-	s.Wipe()
+	b.must(h.kill())
+	h.address.Wipe()
 	for ctx.Err() == nil && !takesWrites(ctx, c.Client()) { // an election must finish before the next measurement
 	}
 }

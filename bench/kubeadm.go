@@ -25,8 +25,8 @@ func init() {
 
 // joinKubeadm calls kubeadm's etcd package as the phase "control-plane-join etcd" does.
 // That package cannot be cancelled.
-func joinKubeadm(_ context.Context, from caller, s *etcdtest.Server) (moments, error) {
-	m := moments{called: time.Now()}
+func joinKubeadm(ctx context.Context, from caller, h *host) (moments, error) {
+	m, s := moments{called: time.Now()}, h.address
 	cli, err := kubeadmClient(from)
 	if err != nil {
 		return m, err
@@ -40,7 +40,7 @@ func joinKubeadm(_ context.Context, from caller, s *etcdtest.Server) (moments, e
 	for _, e := range members {
 		initial = append(initial, e.Name+"="+e.PeerURL)
 	}
-	if err := s.Start(strings.Join(initial, ",")); err != nil {
+	if err := h.start(ctx, strings.Join(initial, ",")); err != nil {
 		return m, err
 	}
 	id, err := cli.GetMemberID(s.PeerURL)

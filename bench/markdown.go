@@ -14,7 +14,7 @@ const (
 )
 
 func (r *report) markdown() string {
-	return r.conditions() + "\n" + r.servingTable() + r.stallTable() + r.rateTable() + r.callsTable() + r.otherTable() + r.libraryTable()
+	return r.conditions() + "\n" + r.servingTable() + r.stallTable() + r.rateTable() + r.podTable() + r.callsTable() + r.otherTable() + r.libraryTable()
 }
 
 // conditions describes the run, including its incomplete scenarios, failed joins and other machines.
@@ -27,7 +27,9 @@ func (r *report) conditions() string {
 		} else {
 			gaps += fmt.Sprintf(" The scenario `%s` was measured later, on %s.", res.Name, res.Machine)
 		}
-		if !res.Complete {
+		if res.Skipped != "" {
+			gaps += fmt.Sprintf(" The scenario `%s` was skipped: %s.", res.Name, res.Skipped)
+		} else if !res.Complete {
 			gaps += fmt.Sprintf(" The scenario `%s` is incomplete.", res.Name)
 		}
 		if len(res.Lost) > 0 {

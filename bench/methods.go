@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -11,16 +10,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
-	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // A method joins a server to a cluster and returns when the server is a voter.
 type method struct {
 	name string
-	join func(context.Context, caller, *etcdtest.Server) (moments, error)
+	join func(context.Context, caller, *host) (moments, error)
 }
 
 // moments holds the times of a join's steps; zero if the method does not report the step.
@@ -36,17 +35,15 @@ var (
 	none    = method{"no join", joinNone}
 )
 
-func joinWithLibrary(ctx context.Context, from caller, s *etcdtest.Server) (moments, error) {
+func joinWithLibrary(ctx context.Context, from caller, h *host) (moments, error) {
+	return joinWithConfig(ctx, from, h.address, h.config())
+}
+
+func joinWithConfig(ctx context.Context, from caller, s *etcdtest.Server, config member.Config) (moments, error) {
 	m := moments{called: time.Now()}
 	client := cluster.NewClient(from.etcd, from.config)
 	defer client.Close()
-	j, err := learner.NewJoiner(client, s.Name, member.Config{Start: func(_ context.Context, spec member.StartSpec) error {
-		return s.Start(spec.InitialCluster)
-	}})
-	if err != nil {
-		return m, err
-	}
-	r, err := j.Join(ctx, s.PeerURL)
+	r, err := etcdjoin.Join(ctx, client, s.Name, s.PeerURL, config)
 	if err != nil {
 		return m, err
 	}
@@ -58,7 +55,8 @@ func joinWithLibrary(ctx context.Context, from caller, s *etcdtest.Server) (mome
 // another one is pending.
 var oracleMu sync.Mutex
 
-func joinSafe(ctx context.Context, from caller, s *etcdtest.Server) (moments, error) {
+func joinSafe(ctx context.Context, from caller, h *host) (moments, error) {
+	s := h.address
 	defer from.peerPorts.CloseIdleConnections()
 	defer from.clientPorts.CloseIdleConnections()
 	oracleMu.Lock()
@@ -73,8 +71,8 @@ func joinSafe(ctx context.Context, from caller, s *etcdtest.Server) (moments, er
 	m.added = time.Now()
 	if err == nil {
 		err = eachMillisecond(ctx, func() bool {
-			if !s.Running() { // the server exits if it reads an outdated member list from a voter
-				_ = s.Start(from.cluster.InitialCluster(s))
+			if !h.process.Running() { // the server exits if it reads an outdated member list from a voter
+				_ = h.start(ctx, from.cluster.InitialCluster(s))
 			}
 			return get(ctx, from.peerPorts, s.ListenPeerURL+"/downgrade/enabled") != "" // a linearizable read
 		})
@@ -134,18 +132,22 @@ func eachMillisecond(ctx context.Context, done func() bool) error {
 }
 
 // joinAsVoter adds the member directly as a voter and then starts it.
-func joinAsVoter(ctx context.Context, from caller, s *etcdtest.Server) (moments, error) {
+func joinAsVoter(ctx context.Context, from caller, h *host) (moments, error) {
 	m := moments{called: time.Now()}
-	from.cluster.AddVoter(s)
+	from.cluster.AddVoter(h.address)
 	m.added = time.Now()
-	err := errors.Join(s.Start(from.cluster.InitialCluster(s)), s.WaitServing(ctx))
+	initial := from.cluster.InitialCluster(h.address)
+	err := eachMillisecond(ctx, func() bool {
+		_ = h.start(ctx, initial) // the server exits if it reads an outdated member list from a voter
+		return get(ctx, loopback, h.address.ClientURL+"/version") != ""
+	})
 	m.promoted = time.Now()
 	return m, err
 }
 
 // joinNone provides the baseline. It waits as long as most joins with data take, because a
 // shorter period would contain fewer slow writes.
-func joinNone(context.Context, caller, *etcdtest.Server) (moments, error) {
+func joinNone(context.Context, caller, *host) (moments, error) {
 	time.Sleep(7 * time.Second)
 	return moments{}, nil
 }

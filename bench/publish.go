@@ -1,28 +1,24 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"slices"
-
-	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"strings"
 )
 
 // A new server serves clients only after it has applied its own publish request. After a snapshot,
 // etcd 3.6 and 3.7 often lose the first request, and repeat it after 7 s. That is the publish wait.
-const (
-	logPublished     = "published local member to cluster through raft"
-	logPublishFailed = "failed to publish local member to cluster through raft"
-)
+const logPublishFailed = "failed to publish local member to cluster through raft"
 
-// repeatedPublish reports whether the log of a serving member shows a failed publish request.
-// Any failure counts, because the first request can only time out, and the refusals that may
-// follow can push its line out of the retained log.
-func repeatedPublish(ctx context.Context, s *etcdtest.Server) (bool, error) {
-	if _, err := s.WaitLog(ctx, logPublished); err != nil { // the log can arrive later than the first response
-		return false, fmt.Errorf("cannot check whether etcd repeated its publish request: %w", err)
+// publishWaits counts the publish requests that have timed out in a server's log.
+// A server that applies its log after a restart also logs "too many requests", but repeats those at once.
+func publishWaits(log string) (n int) {
+	for line := range strings.Lines(log) {
+		if strings.Contains(line, logPublishFailed) && !strings.Contains(line, "too many requests") {
+			n++
+		}
 	}
-	return len(s.LogLines(logPublishFailed)) > 0, nil
+	return n
 }
 
 // minWithoutWait is the number of joins that a goal needs if other joins had the publish wait.

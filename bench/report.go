@@ -26,7 +26,8 @@ type result struct {
 	Name     string        `json:"name"`
 	Machine  string        `json:"machine,omitempty"` // "" unless -resume has measured it on another machine than the report's
 	Took     time.Duration `json:"took"`
-	Complete bool          `json:"complete"` // false if the scenario failed or was interrupted
+	Complete bool          `json:"complete"`          // false if the scenario failed, was interrupted or was skipped
+	Skipped  string        `json:"skipped,omitempty"` // the reason why this machine cannot run it; "" if it can
 	Figures  []figure      `json:"figures"`
 	Traces   []trace       `json:"traces,omitempty"`
 	Lost     []string      `json:"lost,omitempty"` // the errors of failed joins by other methods
@@ -58,6 +59,18 @@ func (res *result) add(scenario, what, unit string, w method, value float64) {
 	res.Figures[i].Samples[w.name] = append(res.Figures[i].Samples[w.name], value)
 }
 
+// merge adds the samples of another run of the same scenario.
+func (res *result) merge(other result) {
+	for _, f := range other.Figures {
+		for name, values := range f.Samples {
+			for _, value := range values {
+				res.add(f.Scenario, f.What, f.Unit, method{name: name}, value)
+			}
+		}
+	}
+	res.Traces, res.Lost = append(res.Traces, other.Traces...), append(res.Lost, other.Lost...)
+}
+
 // put adds a result, and drops an earlier result of the same scenario.
 func (r *report) put(res result) {
 	r.Results = append(slices.DeleteFunc(r.Results, func(earlier result) bool { return earlier.Name == res.Name }), res)
@@ -78,6 +91,11 @@ func (r *report) figures(what ...string) []figure {
 		}
 	}
 	return figures
+}
+
+// processStalls returns the write stalls of the joins with a child process.
+func (r *report) processStalls() []figure {
+	return slices.DeleteFunc(r.figures(longestStall), func(f figure) bool { return f.Scenario == largePod })
 }
 
 // sample returns the values of one method, or nil if it has none.

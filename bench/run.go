@@ -72,12 +72,15 @@ func (o options) runScenario(ctx context.Context, s scenario, out io.Writer) (re
 	res, began := result{Name: s.name}, time.Now()
 	fmt.Fprintf(out, "%s: %s … ", s.name, s.about)
 	err := runSession(ctx, func(on *session) { s.run(&bench{options: o, session: on, result: &res}) })
-	res.Took, res.Complete = time.Since(began).Round(time.Second), err == nil
+	res.Took, res.Complete = time.Since(began).Round(time.Second), err == nil && res.Skipped == ""
 	if err != nil {
 		err = fmt.Errorf("%s: %w", s.name, err)
 		fmt.Fprint(out, "failed, ")
 	}
 	fmt.Fprintln(out, res.Took)
+	if res.Skipped != "" {
+		fmt.Fprintln(out, "skipped:", res.Skipped)
+	}
 	for _, why := range res.Lost {
 		fmt.Fprintln(out, "failed:", why)
 	}

@@ -24,7 +24,8 @@ type site struct {
 	servers *etcdtest.Cluster // reserves the ports
 	etcd    *clientv3.Client  // of the first host
 	hosts   []*host
-	created int // the number of hosts so far, including replaced ones
+	created int  // the number of hosts so far, including replaced ones
+	written bool // whether clients write to the first host during each call
 }
 
 // newSite loads the data into one server, which then becomes the first host. The other two join it.
@@ -33,8 +34,8 @@ func (b *bench) newSite(size string, loadData func(*etcdtest.Cluster)) *site {
 	loadData(c)
 	first := c.Servers()[0]
 	first.Stop()
-	s := &site{bench: b, size: size, servers: c, hosts: []*host{b.newHost(first)}}
-	s.hosts = append(s.hosts, s.another(), s.another())
+	s := &site{bench: b, size: size, servers: c}
+	s.hosts = []*host{s.hostAt(first), s.another(), s.another()}
 	ctx, cancel := context.WithTimeout(b.Context(), callTimeout)
 	defer cancel()
 	for _, h := range s.hosts {
@@ -47,7 +48,14 @@ func (b *bench) newSite(size string, loadData func(*etcdtest.Cluster)) *site {
 // another returns a host that is no member yet.
 func (s *site) another() *host {
 	s.created++
-	return s.newHost(s.servers.NewServer(fmt.Sprint("host-", s.created)))
+	return s.hostAt(s.servers.NewServer(fmt.Sprint("host-", s.created)))
+}
+
+// hostAt returns a host that accepts a change right after the previous one; see startToReuse.
+func (s *site) hostAt(address *etcdtest.Server) *host {
+	h := s.newHost(s.servers, address)
+	h.spec.Settings["strict-reconfig-check"] = "false"
+	return h
 }
 
 // follower returns the index of the host that a method changes.
@@ -87,13 +95,17 @@ func (s *site) settle(ctx context.Context) {
 	for _, h := range s.hosts {
 		s.must(h.awaitServing(ctx))
 	}
-	s.must(s.dialed(func(client cluster.Client) error {
-		_, err := member.MoveLeader(ctx, client, s.id(ctx, s.hosts[0]), member.Config{Observe: func(member.Event) {}})
-		return err
-	}))
+	s.moveLeader(ctx, s.hosts[0])
 	if list, err := s.etcd.MemberList(ctx); err != nil || len(list.Members) != len(s.hosts) {
 		s.Fatalf("the cluster must have %d members, but the request for its list returned %v, %v", len(s.hosts), list, err)
 	}
+}
+
+func (s *site) moveLeader(ctx context.Context, to *host) {
+	s.must(s.dialed(func(client cluster.Client) error {
+		_, err := member.MoveLeader(ctx, client, s.id(ctx, to), member.Config{Observe: func(member.Event) {}})
+		return err
+	}))
 }
 
 // id returns the ID of the member on h.
@@ -124,20 +136,31 @@ func (s *site) wipe(ctx context.Context, h *host) {
 	h.address.Wipe()
 }
 
-// timed measures one call, and records whether a server of these hosts has had the publish wait in it.
-func (s *site) timed(title string, w method, hosts []*host, call func() error) {
-	publishWaits := func() (n int) {
-		for _, h := range hosts {
-			n += h.publishWaits()
+// timed measures one call, and its effect on the site's writers.
+func (s *site) timed(title string, w method, call func() error) {
+	if !s.written {
+		s.timeCall(title, w, call)
+		return
+	}
+	stall, failed := stalled(s.writesAround(s.servers, ordinaryPause, func() { s.timeCall(title, w, call) }), warmUp)
+	s.result.add(s.row(title), callStall, "ms", w, ms(stall))
+	s.result.add(s.row(title), failedWrites, "", w, float64(failed))
+}
+
+// timeCall also records whether a server has had the publish wait in the call.
+func (s *site) timeCall(title string, w method, call func() error) {
+	waits := func() (n int) {
+		for _, h := range s.hosts {
+			n += publishWaits(h.log())
 		}
 		return n
 	}
-	earlier, began := publishWaits(), time.Now()
+	earlier, began := waits(), time.Now()
 	if err := call(); err != nil {
 		s.Fatalf("%s, %s: %w", s.row(title), w.name, err)
 	}
 	s.result.add(s.row(title), callTime, "ms", w, ms(time.Since(began)))
-	s.result.add(s.row(title), callWaits, "", w, float64(min(1, publishWaits()-earlier)))
+	s.result.add(s.row(title), callWaits, "", w, float64(min(1, waits()-earlier)))
 }
 
 func (s *site) row(title string) string { return title + ", " + s.size }

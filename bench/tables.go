@@ -25,16 +25,40 @@ func (r *report) servingTable() string {
 
 func (r *report) stallTable() string {
 	t := comparison{methods: []method{ours, kubeadm, safe, old, none}}
-	for _, f := range r.figures(longestStall) {
-		t.add(f.Scenario, func(w method) cell {
-			failed := r.sample(f.Scenario, failedWrites, w)
-			return cell{f.Samples[w.name], fmt.Sprintf("%.0f in %d", failed.sum(), len(failed))}
-		})
+	for _, f := range r.processStalls() {
+		t.add(f.Scenario, func(w method) cell { return r.stallCell(f.Scenario, f.What, w) })
 		if r.someWaited(f.Scenario) {
 			t.add(withoutWaitTitle, func(w method) cell { return cell{sample: r.sample(f.Scenario, stallWithoutWait, w)} })
 		}
 	}
 	return t.markdown("Longest write stall", "median in ms (failed writes in all rounds)")
+}
+
+// stallCell shows a stall with the number of failed writes.
+func (r *report) stallCell(scenario, what string, w method) cell {
+	failed := r.sample(scenario, failedWrites, w)
+	return cell{r.sample(scenario, what, w), fmt.Sprintf("%.0f in %d", failed.sum(), len(failed))}
+}
+
+func (r *report) podTable() string {
+	var rows [][]string
+	add := func(title string, of func(method) cell) {
+		library, skipSeal, other := of(ours), of(unsealed), of(kubeadm)
+		if len(library.sample)+len(skipSeal.sample)+len(other.sample) > 0 {
+			rows = append(rows, []string{
+				title, library.String(), skipSeal.String(), other.String(), ratio(library.sample, skipSeal.sample), ratio(library.sample, other.sample),
+			})
+		}
+	}
+	for _, scenario := range podScenarios {
+		add(scenario+": time until it serves", func(w method) cell { return cell{r.joins(scenario, w).all(), r.joins(scenario, w).waits()} })
+		if r.someWaited(scenario) {
+			add(withoutWaitTitle, func(w method) cell { return cell{sample: r.joins(scenario, w).withoutWait} })
+		}
+		add("↳ "+longestStall, func(w method) cell { return r.stallCell(scenario, longestStall, w) })
+	}
+	header := []string{"median in ms (joins with the publish wait, or failed writes)", ours.name, unsealed.name, kubeadm.name, "ratio to SkipSeal", "ratio to kubeadm"}
+	return table("A static pod on a real kubelet", header, rows)
 }
 
 func (r *report) rateTable() string {
@@ -44,7 +68,7 @@ func (r *report) rateTable() string {
 		header = append(header, w.name)
 	}
 	var rows [][]string
-	for _, f := range r.figures(longestStall) {
+	for _, f := range r.processStalls() {
 		row := []string{f.Scenario}
 		for _, w := range methods {
 			row = append(row, cell{sample: r.writeRates(f.Scenario, w)}.String())
@@ -54,21 +78,25 @@ func (r *report) rateTable() string {
 	return table("Write rate until the new member serves", header, rows)
 }
 
-// callsTable has a row for each call and size, and a second row for a restarted voter's downtime.
+// callsTable has a row for each call and size, and further rows for a restarted voter's downtime and for the writers' stall.
 func (r *report) callsTable() string {
 	var rows [][]string
-	for _, f := range r.figures(callTime, downtime) {
-		row := []string{pick(f.What == downtime, "↳ "+downtime, f.Scenario)}
+	for _, f := range r.figures(callTime, downtime, callStall) {
+		row := []string{pick(f.What == callTime, f.Scenario, "↳ "+f.What)}
 		for _, w := range []method{ours, unchecked} {
 			c := cell{sample: f.Samples[w.name]}
-			if waits := r.sample(f.Scenario, callWaits, w); f.What == callTime {
+			switch waits := r.sample(f.Scenario, callWaits, w); f.What {
+			case callTime:
 				c.note = fmt.Sprintf("%.0f of %d", waits.sum(), len(waits))
+			case callStall:
+				c.note = r.stallCell(f.Scenario, callStall, w).note
 			}
 			row = append(row, c.String())
 		}
 		rows = append(rows, append(row, ratio(f.Samples[ours.name], f.Samples[unchecked.name])))
 	}
-	return table("Founding, boot, restart and replacement", []string{"median in ms (" + callWaits + ")", ours.name, unchecked.name, "ratio"}, rows)
+	header := []string{"median in ms (" + callWaits + ", or failed writes)", ours.name, unchecked.name, "ratio"}
+	return table("Founding, boot, restart, removal and replacement", header, rows)
 }
 
 func (r *report) otherTable() string {

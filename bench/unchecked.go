@@ -12,7 +12,7 @@ var unchecked = method{name: "no check"}
 
 // foundUnchecked starts a new cluster on h.
 func foundUnchecked(ctx context.Context, h *host) error {
-	args, err := h.args(initialCluster(h))
+	args, err := h.newMember(initialCluster(h)).Args()
 	if err != nil {
 		return err
 	}
@@ -45,16 +45,12 @@ func restartUnchecked(ctx context.Context, hosts ...*host) error {
 // joinUnchecked adds h as a learner, promotes it as soon as etcd allows that, and waits until it serves.
 // members lists all hosts of the cluster, including h.
 func (s *site) joinUnchecked(ctx context.Context, h *host, members ...*host) error {
-	args, err := h.args(initialCluster(members...))
-	if err != nil {
-		return err
-	}
 	added, err := s.etcd.MemberAddAsLearner(ctx, h.address.PeerURLs())
 	if err != nil {
 		return err
 	}
 	err = eachMillisecond(ctx, func() bool {
-		_ = h.process.Start(ctx, args...) // the server exits if it reads an outdated member list from a voter
+		_ = h.start(ctx, initialCluster(members...)) // the server exits if it reads an outdated member list from a voter
 		_, err := s.etcd.MemberPromote(ctx, added.Member.ID)
 		return err == nil
 	})
@@ -78,4 +74,12 @@ func (s *site) replaceUnchecked(ctx context.Context, id cluster.ID, old, h *host
 		return err
 	}
 	return s.joinUnchecked(ctx, h, s.hosts...)
+}
+
+// leaveUnchecked removes the member id, and stops its server on h.
+func (s *site) leaveUnchecked(ctx context.Context, id cluster.ID, h *host) error {
+	if _, err := s.etcd.MemberRemove(ctx, uint64(id)); err != nil {
+		return err
+	}
+	return h.process.Stop(ctx)
 }

@@ -29,7 +29,7 @@ func runReplayed(b *bench) {
 // Each join gets a new cluster, because the writers soon exceed the size limit.
 func (b *bench) roundsWithHash(scenario string, keys, rounds int) {
 	for round := range rounds {
-		for _, w := range append(inTurn(round), none) {
+		for _, w := range append(inTurn(round, compared...), none) {
 			b.apart(func(b *bench) {
 				c := b.start(1)
 				c.PutSmall(keys)

@@ -58,12 +58,14 @@ func (s *site) addTrialHost(kind string) {
 		s.exampleHost()
 	case kind == "debian":
 		s.debianHost()
-	case kind == "kubelet" && s.needs == kubelet:
+	case kind == "kubelet" && s.needs != kubelet:
+		fmt.Println(needsCgroupV1)
+	case kind == "kubelet":
 		h := s.host()
 		h.installEtcdutl()
 		h.write(stoppedPodFile, h.expand(existingPod))
 	default:
-		fmt.Println("the kinds are plain, debian, etcd-boot and, with cgroup v1, kubelet")
+		fmt.Println("the kinds are plain, debian, etcd-boot and kubelet")
 	}
 }
 
