@@ -70,3 +70,20 @@ func (c customSupervisor) launch(hostSettings) launch {
 }
 
 func (customSupervisor) sharesKernel(hostSettings) bool { return false }
+
+// An embeddedSupervisor is a customSupervisor whose run function starts etcd inside this program.
+type embeddedSupervisor struct{ customSupervisor }
+
+func (embeddedSupervisor) launch(hostSettings) launch {
+	return launch{asChild: true, sameNetwork: true, hasAllSettings: true}
+}
+
+func (embeddedSupervisor) sharesKernel(hostSettings) bool { return true }
+
+// RunsInProgram declares that the run function of [Spec.ConfigFile] starts etcd inside this program. The module embedded
+// calls it through Config.HostFile, with an interface of its own. Keep its name, because that module can be older.
+func (h *hostFile) RunsInProgram() {
+	if custom, isCustom := h.supervisor.(customSupervisor); isCustom {
+		h.supervisor = embeddedSupervisor{custom}
+	}
+}

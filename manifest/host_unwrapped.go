@@ -18,6 +18,8 @@ func (h *hostFile) isUnwrapped(hooks hostfile.Hooks) bool {
 
 func (customSupervisor) plainStart(*hostFile) startHook { return nil }
 
+func (embeddedSupervisor) plainStart(h *hostFile) startHook { return h.start }
+
 func (c processSupervisor) plainStart(h *hostFile) startHook { return processStart{c, h}.unlessInUse }
 
 func (k kubeletSupervisor) plainStart(h *hostFile) startHook {

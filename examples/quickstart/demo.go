@@ -20,7 +20,7 @@ import (
 )
 
 // join adds s as a learner, starts it, and promotes it when it has caught up.
-// These hooks suffice only for a server that never restarts; examples/embedded has complete ones.
+// These hooks suffice only for a server that never restarts; the module embedded has complete ones.
 func (d *demo) join(ctx context.Context, s *server) error {
 	joiner, err := learner.NewJoiner(d.client, s.name, member.Config{
 		ServerVersion: version.MustParse(etcdversion.Version), // the release of the embedded etcd

@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// server is an embedded etcd with temporary data. For data that must last, see examples/embedded.
+// server is an embedded etcd with temporary data. For data that must last, use the module embedded.
 type server struct {
 	name               string
 	peerURL, clientURL url.URL

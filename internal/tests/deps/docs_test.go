@@ -147,7 +147,7 @@ func exportedNames(t *testing.T, root string) map[string]map[string]bool {
 		names[of][name] = true
 	}
 	for _, dir := range []string{".", "version", "cluster", "cluster/clustertest", "member", "member/statefile", "learner", "manifest",
-		"manifest/podpatch", "etcdtest"} {
+		"manifest/podpatch", "embedded", "etcdtest"} {
 		files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
 		require.NoError(t, err)
 		for _, path := range files {
