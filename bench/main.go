@@ -2,7 +2,7 @@
 // the other methods in README.md. Compare only figures from the same run.
 //
 //	go run . -short                                               # six minutes on two idle cores
-//	go run . -json samples.json -markdown README.md -plot plots   # everything, up to an hour
+//	go run . -json samples.json -markdown README.md -plot plots   # everything, up to 90 minutes
 //	go run . -from samples.json -markdown README.md -plot plots   # the table and the plots, without measuring
 //
 // The module is outside the workspace, because kubeadm would raise the dependency versions
