@@ -12,7 +12,7 @@
 //   - [ClientConfig] holds the settings for TLS and tunnels.
 //   - [Look] reads the member list and each member's status once. [AwaitHealth] waits for a quorum.
 //   - [Snapshot] is their result. It finds a [Member] by its [ID], name or URLs, and reports the
-//     tolerated failures (Margin) and the problems (Ailing).
+//     tolerated failures (Margin) and its faults (Problems).
 //   - [Foresee] computes a forecast: the effect of a membership change on the quorum.
 //   - [ExitError] lets a hook report how etcd ended.
 //
