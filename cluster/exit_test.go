@@ -62,7 +62,7 @@ func TestExitErrorAdviceNamesFaultyDiskOrTLSSetting(t *testing.T) {
 		fatal("remote error: tls: protocol version not supported"):                                     "--tls-max-version",
 		fatal("remote error: tls: handshake failure"):                                                  "peer certificate, and one of the members' --cipher-suites",
 		fatal("http2: TLSConfig.CipherSuites is missing an HTTP/2-required AES_128_GCM_SHA256 cipher"): "--cipher-suites",
-		fatal("invalid database"):                                                                      "docs/recovery.md",
+		fatal("invalid database"):                                                                      "docs/procedures/recovery.md",
 
 		fatal("remote error: tls: bad certificate"):         "host names and addresses",
 		loggedDiskError + fatal("couldn't find local name"): "name and initial cluster",

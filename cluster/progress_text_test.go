@@ -30,7 +30,7 @@ func TestAdviceForSilentVoterNamesRecoveryOnlyIfItIsAheadOfLeader(t *testing.T) 
 	advice := func(index, leaderIndex uint64) string {
 		return (&StallError{Progress: Progress{Phase: ClientPortUnreachable, Index: index, LeaderIndex: leaderIndex}}).Advice()
 	}
-	assert.Regexp(t, "firewall.*docs/recovery.md", advice(633, 344))
+	assert.Regexp(t, "firewall.*docs/procedures/recovery.md", advice(633, 344))
 	assert.NotContains(t, advice(344, 344), "recovery")
 	assert.NotContains(t, advice(344, 0), "recovery")
 }

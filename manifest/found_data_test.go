@@ -108,7 +108,7 @@ func TestEnsureWaitsWithoutWarningIfOwnDataDirShowsDataLate(t *testing.T) {
 	assert.True(t, founded)
 }
 
-// etcd runs in a container that has a volume at the path of the data. docs/limits.md has this case.
+// etcd runs in a container that has a volume at the path of the data. docs/reference/limits.md has this case.
 func TestEnsureWaitsUntilItsContextEndsIfFounderUsesAnotherDataPath(t *testing.T) {
 	h, volume := newFounderHost(t, "config file"), filepath.Join(t.TempDir(), "volume")
 	ctx, cancel := context.WithCancel(t.Context())

@@ -25,7 +25,7 @@ func (h *hostFile) checkLogIsComplete(ctx context.Context, c hookCall) error {
 	if errors.Is(err, wal.ErrIncomplete) {
 		return reason.Advise(reason.Within(reason.ErrDataDamaged, fmt.Errorf("%w; etcd still runs, but would fail after a stop", err)),
 			"keep etcd running, and save its keys now with etcdctl snapshot save; then call Replace with this member's ID and Config.Rejoin, "+
-				"or, if it is the only voter, restore that snapshot as docs/recovery.md describes")
+				"or, if it is the only voter, restore that snapshot as docs/procedures/recovery.md describes")
 	}
 	if err == nil {
 		h.logPassed.Store(new(time.Now()))

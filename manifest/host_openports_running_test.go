@@ -155,7 +155,7 @@ func TestOpenPortNeverCostsVoterThatHasServedBeforeJoin(t *testing.T) {
 	}
 }
 
-// "Force a change of the ports" in docs/changes.md relies on this.
+// "Force a change of the ports" in docs/procedures/changes.md relies on this.
 func TestRestartOfStoppedVoterSucceedsAlthoughItsExistingPodOpensPort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newOpenVoter(t, twoOtherVoters...)

@@ -143,7 +143,7 @@ func TestSuccessionWarnsOfVoterWithPlainHTTPOnlyIfItsPeerURLHasHTTPS(t *testing.
 			assert.NoError(t, refusalOf(ctx, server.ports().CheckPeerTrust(ctx, voters)))
 		})
 	}
-	assert.Regexp(t, "first.* serves plain HTTP.*Next: .*member update.*docs/changes.md", warningsAt("https://"+plain.Listener.Addr().String()))
+	assert.Regexp(t, "first.* serves plain HTTP.*Next: .*member update.*docs/procedures/changes.md", warningsAt("https://"+plain.Listener.Addr().String()))
 	assert.Empty(t, warningsAt(plain.URL))
 }
 

@@ -57,7 +57,7 @@ func (run Runner) restartAlone(ctx context.Context, unit string, changed bool) e
 	return run.systemctl(ctx, verb, "--no-block", unit)
 }
 
-const allowCommand = "allow that command (docs/hostfiles.md lists the commands)"
+const allowCommand = "allow that command (docs/reference/hostfiles.md lists the commands)"
 
 // crashStopsSidecar reports whether etcd has crashed, and a unit with BindsTo= on it is still stopping.
 func crashStopsSidecar(ctx context.Context, etcd systemd.State) bool {

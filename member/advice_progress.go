@@ -101,10 +101,10 @@ func (r *reporter) adviseOnOneWay(err error) error {
 	switch snapshotsFail := ok && stall.Progress.Failed > 0; {
 	case snapshotsFail && r.oneWay:
 		return reason.WithHint(err, "the leader could not connect to its peer port to send a snapshot: check the firewalls and the leader's log; "+
-			"after a change of the peer URL, undo it as in docs/changes.md")
+			"after a change of the peer URL, undo it as in docs/procedures/changes.md")
 	case snapshotsFail && r.goal.Restarts: // the leader's metrics still count its connections to a former peer URL
 		return reason.WithGuess(err, "after a change of the peer URL, the leader may be unable to connect to its peer port: "+
-			"undo that change as in docs/changes.md")
+			"undo that change as in docs/procedures/changes.md")
 	}
 	return err
 }

@@ -77,7 +77,7 @@ func TestFailedTransferLeavesTimeForStopIfEndpointTimeoutIsLong(t *testing.T) {
 	})
 }
 
-// docs/changes.md advises this order, because each transfer can drop writes.
+// docs/procedures/changes.md advises this order, because each transfer can drop writes.
 func TestRolloutWithLeaderLastTransfersOnce(t *testing.T) {
 	for _, voters := range []cluster.ID{3, 5} {
 		withRollout(t, voters.String(), int(voters), func(t *testing.T, r *rollout) {

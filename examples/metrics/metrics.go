@@ -3,7 +3,7 @@
 //	collector := metrics.New(prometheus.DefaultRegisterer)
 //	config.Observe = collector.Observe // config is your member.Config
 //
-// docs/monitoring.md describes the metrics and has alert rules.
+// docs/reference/monitoring.md describes the metrics and has alert rules.
 package metrics
 
 import (

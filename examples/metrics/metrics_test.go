@@ -107,7 +107,7 @@ func TestLearnerGaugesKeepReportingUntilLearnerLeavesMemberList(t *testing.T) {
 }
 
 func TestMonitoringDocListsExactlyTheExportedMetrics(t *testing.T) {
-	page, err := os.ReadFile("../../docs/monitoring.md")
+	page, err := os.ReadFile("../../docs/reference/monitoring.md")
 	if errors.Is(err, os.ErrNotExist) {
 		t.Skip("the docs are not part of this module")
 	}

@@ -12,7 +12,7 @@ import (
 var ErrTokenUnusable = errors.New("every responding voter rejects the token, and the client has no password for a new login")
 
 // TokenSteps names the way out if each token is valid on only some members.
-const TokenSteps = `"Members reject each other's tokens" in docs/hazards.md`
+const TokenSteps = `"Members reject each other's tokens" in docs/reference/hazards.md`
 
 // WrongPassword reports whether a server has rejected the user name or password. Like [ErrTokenUnusable], that is
 // fatal even among the temporary errors of other servers, because all members have the same users.

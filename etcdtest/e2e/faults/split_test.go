@@ -96,7 +96,7 @@ func TestSecondClusterWithEarlierTermIsReportedAsSplit(t *testing.T) {
 }
 
 // A server waits with a request until it has applied the raft index in its token. So a token of the first cluster
-// can make the second look hung. Releases that need a login for the status have a limit in docs/limits.md.
+// can make the second look hung. Releases that need a login for the status have a limit in docs/reference/limits.md.
 func TestForcedCopyWithPasswordIsReportedAsSplit(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.4.13", "3.5.16"} {

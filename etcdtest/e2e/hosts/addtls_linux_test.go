@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// The test runs the steps of "Add TLS to the peer ports" and "Change the client URLs" in docs/changes.md.
+// The test runs the steps of "Add TLS to the peer ports" and "Change the client URLs" in docs/procedures/changes.md.
 func TestAddingTLSWithSpecSystemdKeepsVotersAndWrites(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		serverFiles := manifest.TLS{CertFile: certFile, KeyFile: keyFile, TrustedCAFile: caFile}

@@ -165,7 +165,7 @@ func TestBootUnitOfCommandKeepsWritesIfDataDiskOverDebiansDataIsLate(t *testing.
 	})
 }
 
-// moveDebiansData follows "Change a name or a data directory" in docs/changes.md. The script move puts the data on
+// moveDebiansData follows "Change a name or a data directory" in docs/procedures/changes.md. The script move puts the data on
 // dataDisk, and mounts that disk at dir. At the next boot, the disk is late.
 func (h *host) moveDebiansData(via *host, dir, move string) {
 	h.t.Helper()

@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// docs/changes.md describes this case.
+// docs/procedures/changes.md describes this case.
 func TestStandbyAtItsQuotaRaisesAlarmAgainUntilItIsRemoved(t *testing.T) {
 	c := kit.StartSlow(t, 1, etcdtest.WithQuota(4<<20))
 	ctx, etcd, standby := kit.Within(t, time.Minute), c.Client(), c.NewServer("standby")

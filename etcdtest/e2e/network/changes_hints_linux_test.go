@@ -35,7 +35,7 @@ func TestVoterThatLeaderCannotSendSnapshotToIsAdvisedToUndoItsPeerURL(t *testing
 	c.stopUntilLogIsCompacted(n)
 	c.usePeerTLSAtOnce(n)
 	hint := hintIn(n.fail(c.command(n, join+" --update-address --timeout=70s"))) // it first waits 30 s for the old server
-	assert.Regexp(t, "^Next: the leader could not connect to its peer port.*docs/changes.md", hint)
+	assert.Regexp(t, "^Next: the leader could not connect to its peer port.*docs/procedures/changes.md", hint)
 
 	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+plain.Peer[0])
 	n.member = plain
@@ -57,7 +57,7 @@ func TestRestartAfterUpdateThatLeaderCannotSendSnapshotToNamesPeerURL(t *testing
 	c.stopUntilLogIsCompacted(n)
 	c.usePeerTLSAtOnce(n)
 	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+n.member.Peer[0])
-	assert.Regexp(t, "peer port.*docs/changes.md", hintIn(n.fail(c.command(n, "restart --timeout=30s"))))
+	assert.Regexp(t, "peer port.*docs/procedures/changes.md", hintIn(n.fail(c.command(n, "restart --timeout=30s"))))
 
 	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+plain.Peer[0])
 	n.member = plain
@@ -80,7 +80,7 @@ func TestRestartBesideVotersWithPlainHTTPAtHTTPSURLsAdvisesOldURLs(t *testing.T)
 	c.usePeerTLSAtOnce(n)
 	out := n.fail(c.command(n, "restart --timeout=30s"))
 	assert.Contains(t, out, "timed out. This host's etcd was restarted, and keeps running")
-	assert.Regexp(t, `(?m)^warning .*serves plain HTTP at https://.*http peer URLs again.*docs/changes.md`, out)
+	assert.Regexp(t, `(?m)^warning .*serves plain HTTP at https://.*http peer URLs again.*docs/procedures/changes.md`, out)
 
 	listAll("http://%s:2380")
 	n.member = plain

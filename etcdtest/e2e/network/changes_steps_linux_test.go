@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// This file has the procedures of docs/changes.md that other procedures contain.
+// This file has the procedures of docs/procedures/changes.md that other procedures contain.
 
 // updatePeerURL takes steps 1 to 4 of "Change a peer URL", except for the certificate. listen has the IP address of peerURL.
 func (c *liveCluster) updatePeerURL(n *liveNode, peerURL, listen string) {

@@ -104,7 +104,7 @@ func TestClusterThatHasLostAllAddressesNeedsRebuildAndKeepsEarlierWrites(t *test
 		joins.Go(func() {
 			out, err := n.try(c.command(n, shortJoin+" --update-address"))
 			assert.Error(t, err)
-			assert.Regexp(t, "this member needs a quorum with .*timed out. Membership not changed.*docs/recovery.md", out)
+			assert.Regexp(t, "this member needs a quorum with .*timed out. Membership not changed.*docs/procedures/recovery.md", out)
 		})
 	}
 	joins.Wait()

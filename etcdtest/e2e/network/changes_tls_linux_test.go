@@ -49,7 +49,7 @@ func TestClusterThatGetsMutualTLSKeepsWritesAndVoters(t *testing.T) {
 	})
 }
 
-const forceSection = `follow "Force a change of the ports" in docs/changes.md`
+const forceSection = `follow "Force a change of the ports" in docs/procedures/changes.md`
 
 func dropClientCA(n *liveNode) { n.member.ClientTLS.TrustedCAFile = "" }
 

@@ -48,7 +48,7 @@ func TestWrongChangeOfPeerURLIsReportedAndCanBeUndone(t *testing.T) {
 	n.member.ListenPeer = n.member.Peer
 	out := n.fail(c.command(n, "restart"))
 	assert.Regexp(t, "peer URL changed.*etcd was not restarted", out)
-	assert.Regexp(t, "correct the peer URL to "+oldURL+".*docs/changes.md", hintIn(out))
+	assert.Regexp(t, "correct the peer URL to "+oldURL+".*docs/procedures/changes.md", hintIn(out))
 
 	// Only this host resolves the new name.
 	n.setNames(n.ip + " third")

@@ -41,7 +41,7 @@ func TestJoinOfUsedClusterWithWrongMTUNamesIt(t *testing.T) {
 	voter.run(putLargeValue(voter))
 }
 
-// The log of a new cluster fits into small packets. docs/limits.md states this limit.
+// The log of a new cluster fits into small packets. docs/reference/limits.md states this limit.
 func TestNewClusterWithWrongMTUGrowsAndHangsAtFirstLargeWrite(t *testing.T) {
 	voter, joiner := hostsWithWrongMTU(t)
 	joiner.run(joiner.command(join))

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// docs/changes.md states this. No client keeps the leases alive, so only a renewal can raise their remaining time.
+// docs/procedures/changes.md states this. No client keeps the leases alive, so only a renewal can raise their remaining time.
 func TestMoveLeaderRenewsAllLeases(t *testing.T) {
 	const ttl, aged = 600, 595 // seconds
 	c := kit.StartSlow(t, 3)

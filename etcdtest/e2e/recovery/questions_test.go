@@ -16,7 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// This file runs the answers of "Common questions" in docs/changes.md.
+// This file runs the answers of "Common questions" in docs/procedures/changes.md.
 
 func asStandby(c *member.Config) { c.ReturnAt = member.CaughtUp }
 

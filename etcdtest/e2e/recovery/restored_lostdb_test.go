@@ -78,7 +78,7 @@ func TestOnlyRestoredVoterIsStartedUntilItLosesItsDatabase(t *testing.T) {
 	r.requireKeysAt(r.first())
 
 	loseDatabase(t, s)
-	require.ErrorContains(t, r.joinWithWALDir(s), "restore a snapshot as docs/recovery.md describes")
+	require.ErrorContains(t, r.joinWithWALDir(s), "restore a snapshot as docs/procedures/recovery.md describes")
 
 	t.Log("a start without the library shows the harm")
 	r.start(s)

@@ -19,7 +19,7 @@ import (
 func runbook(t *testing.T) string {
 	t.Helper()
 	var text []byte
-	for _, name := range []string{"runbook.md", "recovery.md"} {
+	for _, name := range []string{"runbook.md", "procedures/recovery.md"} {
 		page, err := os.ReadFile("../../../docs/" + name)
 		require.NoError(t, err)
 		text = append(text, page...)

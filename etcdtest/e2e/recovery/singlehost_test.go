@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// docs/limits.md describes this case.
+// docs/reference/limits.md describes this case.
 func TestJoinReportsSecondClusterAfterRestoreOnSingleHostAndLeavesItServing(t *testing.T) {
 	r := newRestorable(t, toolsRelease, 3)
 	restored, others := r.Servers()[2], r.Servers()[:2]

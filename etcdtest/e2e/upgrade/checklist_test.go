@@ -27,7 +27,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The test follows docs/etcd-upgrades.md. Its cluster has TLS and a password, and was grown with learners on a
+// The test follows docs/procedures/etcd-upgrades.md. Its cluster has TLS and a password, and was grown with learners on a
 // release that does not save their promotion.
 func TestUpgradeFromEtcd3516To37AndBackTo35KeepsVotersAndWrites(t *testing.T) {
 	level.Need(t, level.Large)
@@ -85,7 +85,7 @@ func main() {
 }
 `
 
-// An upgradedCluster has three voters. Its methods are the steps of docs/etcd-upgrades.md.
+// An upgradedCluster has three voters. Its methods are the steps of docs/procedures/etcd-upgrades.md.
 type upgradedCluster struct {
 	*etcdtest.Cluster
 	t                *testing.T

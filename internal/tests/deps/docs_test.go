@@ -31,7 +31,7 @@ func repository(t *testing.T) string {
 // pages returns the Markdown files of the manual, and those beside the code.
 func pages(t *testing.T, root string) (paths []string) {
 	t.Helper()
-	for _, dir := range []string{".", "docs", "manifest", "internal", "internal/tests", "examples", "examples/*", "bench", "bench/kubeadm"} {
+	for _, dir := range []string{".", "docs", "docs/*", "manifest", "internal", "internal/tests", "examples", "examples/*", "bench", "bench/kubeadm"} {
 		found, err := filepath.Glob(filepath.Join(root, dir, "*.md"))
 		require.NoError(t, err)
 		paths = append(paths, found...)
@@ -109,6 +109,26 @@ func TestDocsLinkToExistingFilesAndExportedNames(t *testing.T) {
 	}
 	assert.Greater(t, links, 20)
 	assert.Greater(t, names, 30)
+}
+
+// Hints, comments, samples and alerts name pages by their path in the repository.
+func TestPagesNamedInAnyFileExist(t *testing.T) {
+	root := repository(t)
+	page, named := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`), 0
+	require.NoError(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err == nil && entry.IsDir() && entry.Name() == ".git":
+			return fs.SkipDir
+		case err != nil || !entry.Type().IsRegular():
+			return err
+		}
+		for _, name := range page.FindAllString(readText(t, path), -1) {
+			assert.FileExists(t, filepath.Join(root, name), "named in %s", path)
+			named++
+		}
+		return nil
+	}))
+	assert.Greater(t, named, 100)
 }
 
 func TestDocsLinkToExistingHeadings(t *testing.T) {

@@ -98,7 +98,7 @@ func TestEveryEventKindOccursInARecordedScenarioAndIsDocumented(t *testing.T) {
 		all.WriteString(outcome)
 	}
 	kinds := declared(t, "../../../member/event.go", "")
-	rows := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(read(t, "../../../docs/events.md"), -1)
+	rows := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(read(t, "../../../docs/reference/events.md"), -1)
 	documented := map[string]string{}
 	for _, row := range rows {
 		documented[row[2]] = row[1]

@@ -14,7 +14,7 @@ import (
 )
 
 // ForceHint names the procedure for a change of the ports that Restart refuses.
-const ForceHint = `if the change is intended, follow "Force a change of the ports" in docs/changes.md`
+const ForceHint = `if the change is intended, follow "Force a change of the ports" in docs/procedures/changes.md`
 
 // A Port is the client port or the peer port of this host's member.
 type Port struct {

@@ -53,7 +53,7 @@ func (s Server) checkTrustOf(ctx context.Context, voter cluster.Member, file str
 		case errtype.Has[tls.RecordHeaderError](failed):
 			return finding.Advise(fmt.Errorf("%s serves plain HTTP at %s, so the new server cannot connect to it", voter, peerURL),
 				"if the new server does not catch up, give all members their http peer URLs again with etcdctl member update, "+
-					"and follow docs/changes.md")
+					"and follow docs/procedures/changes.md")
 		case failed != nil:
 			return finding.Doubtf("cannot check that %s and the new server trust each other's peer CA: %s: %w", voter, peerURL, failed)
 		default:

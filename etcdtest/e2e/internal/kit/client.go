@@ -74,7 +74,7 @@ func EnableAuth(t *testing.T, c *etcdtest.Cluster) {
 	cli, ctx := c.Client(), Within(t, time.Minute)
 	_, err := cli.UserAdd(ctx, "root", "secret of root")
 	require.NoError(t, err)
-	_, err = cli.UserGrantRole(ctx, "root", "root") // before the second user, as docs/hazards.md advises for 3.5
+	_, err = cli.UserGrantRole(ctx, "root", "root") // before the second user, as docs/reference/hazards.md advises for 3.5
 	require.NoError(t, err)
 	_, err = cli.UserAdd(ctx, "guest", "secret of guest")
 	require.NoError(t, err)
