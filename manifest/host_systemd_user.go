@@ -20,6 +20,7 @@ var grantsRights = strings.Fields("AmbientCapabilities DynamicUser PAMName")
 var ownedDirs = map[string]string{"RuntimeDirectory": "/run", "StateDirectory": "/var/lib", "CacheDirectory": "/var/cache", "LogsDirectory": "/var/log"}
 
 // checkReadsKeys finds a key that etcd's user certainly cannot read. This program often runs as root, so its own read shows nothing.
+// It misses a key that the file's group can read, a data directory that the user cannot create, and the rights of a pod's user.
 func (h *hostFile) checkReadsKeys(_ context.Context, c hookCall) (found error) {
 	if c.RunningVoter.ID == 0 {
 		return nil

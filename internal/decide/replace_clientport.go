@@ -25,6 +25,7 @@ func NeedsEndpoints(c Case) bool {
 
 // hasOnlyReachableClientPort reports whether this host reaches the cluster only at the client port of old. An endpoint
 // with another address may be a load balancer, which leads to the other voters after the removal.
+// So it misses an endpoint that reaches only old, under an unlisted name.
 func hasOnlyReachableClientPort(c Case, old cluster.Seen) bool {
 	mayOutlastOld := func(e cluster.Endpoint) bool { return e.Status.ID != old.ID || !isClientPortOf(c.Snapshot, old, e.URL) }
 	responds := old.Way == cluster.ClientPort || len(c.Endpoints) > 0
