@@ -33,7 +33,7 @@ var defaults = []Default{
 		Name: "initial-corrupt-check", Value: "true",
 		Why: "a starting member exits before it serves clients if its data differs from that of its peers " +
 			"(3.5.0 to 3.5.2 could lose applied transactions in a crash, etcd #13766; kubernetes #109074). " +
-			"Cost: each restart stalls all writes while the other members hash their keys, 1 to 1.5 s with 1.6 million keys, " +
+			"Cost: each restart stalls all writes while the other members hash their keys, about 1.5 s with 1.6 million keys, " +
 			"and members that boot together wait for each other, about 14 s for three and 22 s for five; Spec.Without turns it off",
 	},
 	{
