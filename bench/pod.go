@@ -69,7 +69,7 @@ func runLargePod(b *bench) {
 
 var pods atomic.Int32
 
-// newPod returns a host whose pod has a new name, so that the kubelet treats it as on a new node.
+// newPod returns a host with a new name for its pod, so that the kubelet keeps no back-off from an earlier join.
 func (b *bench) newPod(c *etcdtest.Cluster) *host {
 	name := fmt.Sprintf("etcd-%d-%d", os.Getpid(), pods.Add(1))
 	address := c.NewServer("joiner")

@@ -55,17 +55,19 @@ func (h *hostFile) withBlankLog(ctx context.Context, c hookCall) (hookCall, erro
 	case own.Started() || !own.Learner:
 		return c, errStartsEmpty(own, h.data)
 	case unreachable == nil && dir.MayWriteBlankLog():
-		h.writeBlankLog(ctx, c)
+		h.writeBlankLog(c)
 	}
 	return h.withFiles(ctx, c)
 }
 
 // writeBlankLog ignores failures, because etcd creates its own log if there is none.
-func (h *hostFile) writeBlankLog(ctx context.Context, c hookCall) {
-	if recordID(blankName(h.path), c.member.ID) == nil {
-		_ = datadir.Dir(h.data).WriteBlankLog(c.start.ClusterID, c.member.ID)
+func (h *hostFile) writeBlankLog(c hookCall) {
+	dir := datadir.Dir(h.data)
+	err := recordID(blankName(h.path), c.member.ID)
+	if err == nil {
+		err = dir.WriteBlankLog(c.start.ClusterID, c.member.ID)
 	}
-	if !holdsMember(ctx, h.data, c.member.ID) {
+	if err != nil && dir.MayWriteBlankLog() { // a failed write can leave the log, so only an empty directory ends the record
 		_ = os.Remove(blankName(h.path)) // otherwise the next call replaces the learner
 	}
 }
@@ -171,8 +173,9 @@ func holdsDataOf(ctx context.Context, dir DataDir, id cluster.ID) bool {
 // that the quorum needs, because it would vote without the writes that it has acknowledged. It also finds an abandoned log.
 func (h *hostFile) checkBlankLog(ctx context.Context, c hookCall) error {
 	dir := c.next.dataDir()
+	isFirstStart := c.member.ID != 0 && !resumes(c.start)
 	switch id := blankLogIn(ctx, dir); {
-	case id == 0 && !resumes(c.start) && c.member.ID != 0 && h.AbandonedLog(ctx) == c.member.ID: // only for a start outside a join
+	case id == 0 && isFirstStart && h.AbandonedLog(ctx) == c.member.ID: // a join with a quorum has replaced such a learner
 		return reason.Advise(reason.Wrapf(reason.ErrDataLost, "%s lacks the blank log that was written for %s, so etcd was not started", h.data.Dir, c.member),
 			"call Join, which adds the learner again with a new ID")
 	case id == 0:

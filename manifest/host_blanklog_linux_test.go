@@ -323,6 +323,23 @@ func TestLearnerWhosePodExistsGetsNoBlankLog(t *testing.T) {
 	h.requireStart(false)
 }
 
+// The commit c4b0e5ca has introduced this record.
+func TestRecordOfBlankLogKeepsItsNameAndFormat(t *testing.T) {
+	h := onNewPodHost(t, TLS{})
+	h.requireStart(true)
+	record := filepath.Join(filepath.Dir(h.path), ".etcd.yaml.blank")
+	assert.Equal(t, "52aebec6caecf5dc\n", read(t, record))
+
+	require.NoError(t, os.WriteFile(record, []byte("4d\n"), 0o600))
+	assert.EqualValues(t, 0x4d, h.spec.StaticPod(h.path).HostFile.(hostfile.Former).AbandonedLog(t.Context()))
+}
+
+func TestPodStartsUnsealedIfRecordOfBlankLogCannotBeWritten(t *testing.T) {
+	h := onNewPodHost(t, TLS{})
+	require.NoError(t, os.MkdirAll(filepath.Join(blankName(h.path), "obstacle"), 0o700))
+	h.requireStart(false)
+}
+
 func TestStartHookRefusesOtherDirectoryForLearnerOfBlankLog(t *testing.T) {
 	h := onNewPodHost(t, TLS{})
 	h.requireStart(true)
