@@ -72,7 +72,7 @@ func (h *hostFile) writeBlankLog(c hookCall) {
 	}
 }
 
-// AbandonedLog implements [hostfile.Former].
+// AbandonedLog implements [hostfile.File].
 func (h *hostFile) AbandonedLog(ctx context.Context) cluster.ID {
 	if id := h.recordedID(blankName(h.path)); id != 0 && h.data.Dir != "" && !holdsMember(ctx, h.data, id) {
 		return id

@@ -331,7 +331,7 @@ func TestRecordOfBlankLogKeepsItsNameAndFormat(t *testing.T) {
 	assert.Equal(t, "52aebec6caecf5dc\n", read(t, record))
 
 	require.NoError(t, os.WriteFile(record, []byte("4d\n"), 0o600))
-	assert.EqualValues(t, 0x4d, h.spec.StaticPod(h.path).HostFile.(hostfile.Former).AbandonedLog(t.Context()))
+	assert.EqualValues(t, 0x4d, h.spec.StaticPod(h.path).HostFile.AbandonedLog(t.Context()))
 }
 
 func TestPodStartsUnsealedIfRecordOfBlankLogCannotBeWritten(t *testing.T) {

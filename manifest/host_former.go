@@ -7,12 +7,9 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
-var _ hostfile.Former = (*hostFile)(nil)
-
-// SealedFor implements [hostfile.Former].
+// SealedFor implements [hostfile.File].
 func (h *hostFile) SealedFor() cluster.ID {
 	now, _ := h.currentSettings() // an unreadable file is unsealed
 	id := h.WrittenFor()
@@ -22,7 +19,7 @@ func (h *hostFile) SealedFor() cluster.ID {
 	return id
 }
 
-// HowToForget implements [hostfile.Former]. Only a Spec can render a deleted file again.
+// HowToForget implements [hostfile.File]. Only a Spec can render a deleted file again.
 func (h *hostFile) HowToForget() string {
 	if h.rendered == nil {
 		return "delete each line with " + memberKey + " from " + h.current()
@@ -30,7 +27,7 @@ func (h *hostFile) HowToForget() string {
 	return "delete " + h.current()
 }
 
-// GiveUp implements [hostfile.Former].
+// GiveUp implements [hostfile.File].
 func (h *hostFile) GiveUp(id cluster.ID) error { return recordID(givenUpName(h.path), id) }
 
 func recordID(path string, id cluster.ID) error {
@@ -38,7 +35,7 @@ func recordID(path string, id cluster.ID) error {
 	return err
 }
 
-// GivenUp implements [hostfile.Former].
+// GivenUp implements [hostfile.File].
 func (h *hostFile) GivenUp() cluster.ID { return h.recordedID(givenUpName(h.path)) }
 
 func (h *hostFile) recordedID(path string) cluster.ID {
@@ -50,7 +47,7 @@ func (h *hostFile) recordedID(path string) cluster.ID {
 	return cluster.ID(id)
 }
 
-// ForgetGivenUp implements [hostfile.Former].
+// ForgetGivenUp implements [hostfile.File].
 func (h *hostFile) ForgetGivenUp() error {
 	if !exists(givenUpName(h.path)) {
 		return nil

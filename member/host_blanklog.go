@@ -57,7 +57,7 @@ func memberOfLog(data cluster.DataInfo) cluster.ID { return cmp.Or(data.MemberID
 
 // abandonedLog reads the learner whose blank log is missing from the data directory; 0 unless the rules need it.
 func (h *host) abandonedLog(ctx context.Context, c decide.Case) (id cluster.ID) {
-	if file, remembers := h.file().(hostfile.Former); remembers && decide.NeedsAbandonedLog(c) {
+	if file := h.file(); file != nil && decide.NeedsAbandonedLog(c) {
 		id, _ = hook.Call(ctx, func(ctx context.Context) (cluster.ID, error) { return file.AbandonedLog(ctx), nil }) // no change follows the end of ctx
 	}
 	return id

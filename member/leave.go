@@ -6,7 +6,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -37,7 +36,7 @@ func (e *Engine) Leave(ctx context.Context) error {
 // idToRemove describes the ID of this host's member if its data is lost.
 func (e *Engine) idToRemove(ctx context.Context) string {
 	var id cluster.ID
-	if file, remembers := e.config.HostFile.(hostfile.Former); remembers {
+	if file := e.config.HostFile; file != nil {
 		id, _ = hook.Call(ctx, func(context.Context) (cluster.ID, error) { return sealedFor(file, decide.Goal{Name: e.name}), nil })
 	}
 	if id == 0 {

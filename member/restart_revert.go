@@ -37,8 +37,8 @@ func (old oldServer) close() {
 func (op *operation) rememberOldServer(ctx context.Context, c decide.Case, spec StartSpec) (old oldServer) {
 	own, _ := c.Own()
 	old.release, _ = version.Parse(own.Status.Version) // zero if it is unknown
-	file, revertible := op.config.HostFile.(hostfile.Revertible)
-	if !revertible || op.config.SkipRevert || op.config.Exited == nil || !decide.OwnVoterServes(c) {
+	file := op.config.HostFile
+	if file == nil || op.config.SkipRevert || op.config.Exited == nil || !decide.OwnVoterServes(c) {
 		return old
 	}
 	// No stop follows the end of ctx.

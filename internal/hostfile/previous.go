@@ -7,13 +7,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Revertible is a [File] whose content a Restart can put back.
-type Revertible interface {
-	// Remember returns the files with which the voter of start serves now; nil if the hooks only edit existing files.
-	// If seals is true, those files are returned sealed. It changes nothing. The caller must close the result.
-	Remember(ctx context.Context, start StartSpec, seals bool) Previous
-}
-
 // Previous holds a voter's files from before the stop of a Restart. It exists only in the memory of that call, because
 // a later call cannot know what the voter has done since. The hooks use these files if [Call.Previous] is set.
 type Previous interface {

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -56,14 +55,14 @@ func TestReadyMadeConfigsFindGivenUpMemberOfEarlierLibraryVersion(t *testing.T) 
 	saved := func() []byte {
 		dir := t.TempDir()
 		for _, config := range configsIn(dir, specIn(dir)) {
-			require.NoError(t, config.HostFile.(hostfile.Former).GiveUp(id))
+			require.NoError(t, config.HostFile.GiveUp(id))
 		}
 		return filesIn(t, dir)
 	}
 	forEachVersion(t, "given-up.txt", saved, func(t *testing.T, recorded []byte) {
 		dir := hostWith(t, recorded)
 		for name, config := range configsIn(dir, specIn(dir)) {
-			assert.Equal(t, cluster.ID(id), config.HostFile.(hostfile.Former).GivenUp(), name)
+			assert.Equal(t, cluster.ID(id), config.HostFile.GivenUp(), name)
 		}
 	})
 }
