@@ -76,7 +76,7 @@ func (h *founderHost) ensure(ctx context.Context) (founded bool, err error) {
 // afterEachStart returns an Exited hook that reports exit, except in the call before a start.
 func afterEachStart(exit *cluster.ExitError) func(context.Context) *cluster.ExitError {
 	return func(ctx context.Context) *cluster.ExitError {
-		if hostfile.CallOf(ctx).StartTime.IsZero() {
+		if hostfile.Of[hostfile.ExitedCall](ctx).StartTime.IsZero() {
 			return nil
 		}
 		return exit

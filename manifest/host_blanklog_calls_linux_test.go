@@ -43,7 +43,7 @@ func onBlankLogHost(t *testing.T, test func(*testing.T, *blankLogHost)) {
 		h.config = h.spec.StaticPod(h.path)
 		h.config.Logger = slog.New(slog.DiscardHandler)
 		h.config.Start = func(ctx context.Context, _ member.StartSpec) error {
-			h.starts = append(h.starts, observedStart{h.inLog(), hostfile.CallOf(ctx).NewLearner != nil})
+			h.starts = append(h.starts, observedStart{h.inLog(), hostfile.Of[hostfile.StartCall](ctx).NewLearner != nil})
 			return errStartReached
 		}
 		test(t, h)

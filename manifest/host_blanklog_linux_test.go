@@ -127,7 +127,8 @@ func (h *newPodHost) start() error {
 			callers.Go(func() { v.call(ctx, h.own.PeerURLs[0], &responses) })
 		}
 	}
-	err := config.Start(hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember, c.NewLearner = true, learner }), start)
+	joining := hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember = true })
+	err := config.Start(hostfile.With(joining, func(c *hostfile.StartCall) { c.NewLearner = learner }), start)
 	cancel()
 	callers.Wait()
 	assert.Zero(h.t, responses.Load(), "a voter exits on some responses")

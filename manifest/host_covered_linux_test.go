@@ -141,7 +141,7 @@ func TestVoterIsNotStartedOrStoppedIfMountHidesNewerCopy(t *testing.T) {
 	unmount := v.mount("")
 	v.writeOlderData()
 
-	besideQuorum := hostfile.With(t.Context(), func(c *hostfile.Call) { c.HasQuorum = true })
+	besideQuorum := hostfile.With(t.Context(), func(c *hostfile.StartCall) { c.HasQuorum = true })
 	require.ErrorContains(t, v.config.Start(besideQuorum, v.start), newer)
 	restart := hostfile.With(t.Context(), func(c *hostfile.Call) { c.InRestart = true })
 	require.ErrorContains(t, v.config.HostFile.CheckRestart(restart, hostfile.StartSpec(v.start), false), newer)

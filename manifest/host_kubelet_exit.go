@@ -26,7 +26,7 @@ const (
 // the container's log shows neither an exit code nor a kill.
 func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 	return func(ctx context.Context) *cluster.ExitError {
-		started := hostfile.CallOf(ctx).StartTime
+		started := hostfile.Of[hostfile.ExitedCall](ctx).StartTime
 		info, statErr := os.Stat(path)
 		settings, err := location{StaticPod, path}.load()
 		if statErr != nil || err != nil {

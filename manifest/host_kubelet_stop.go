@@ -17,10 +17,10 @@ import (
 // deletes a rendered file.
 func (k kubeletSupervisor) stopHook() func(context.Context) error {
 	return func(ctx context.Context) error {
-		switch call := hostfile.CallOf(ctx); {
-		case call.Removed != nil && k.file.rendered != nil:
+		switch isRemoved := hostfile.Of[hostfile.StopCall](ctx).Removed != nil; {
+		case isRemoved && k.file.rendered != nil:
 			return guardStop(StaticPod, k.path, warnBefore(podMismatches(k.path), k.remove))(ctx)
-		case call.Removed != nil || call.InRestart:
+		case isRemoved || hostfile.Of[hostfile.Call](ctx).InRestart:
 			return EditStop(k.path)(ctx)
 		}
 		return k.stopMember(ctx)

@@ -38,7 +38,7 @@ func fileUnderChild(t *testing.T, spec Spec, installed string) *hostFile {
 func checkSecondVoter(t *testing.T, spec Spec, peerURL, firstPeerURL string) (needed, spare error) {
 	h, m := fileUnderChild(t, spec, spec.Version.String()), cluster.Member{Name: "second", PeerURLs: []string{peerURL}}
 	first := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{firstPeerURL}}}
-	return h.Check(hostfile.With(t.Context(), func(c *hostfile.Call) { c.BesideNeededVoter = first }), m), h.Check(t.Context(), m)
+	return h.Check(hostfile.With(t.Context(), func(c *hostfile.CheckCall) { c.BesideNeededVoter = first }), m), h.Check(t.Context(), m)
 }
 
 // specOnFreePorts returns a Spec whose listeners no other test uses.

@@ -35,7 +35,7 @@ func TestRejoinIsRefusedOnlyIfPeerCertificateIsEvidentlyForAnotherAddress(t *tes
 		spec.PeerTLS, spec.ListenPeerURLs = selfSignedFiles(t, tc.address, time.Hour), []string{tc.listener}
 		config, m := successionHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{tc.peerURL}}
 		assert.NoError(t, config.MayAdd(t.Context(), m), "%s: an ordinary add removes no voter", name)
-		err := config.MayAdd(hostfile.With(t.Context(), func(c *hostfile.Call) { c.Rejoins = true }), m)
+		err := config.MayAdd(hostfile.With(t.Context(), func(c *hostfile.CheckCall) { c.Rejoins = true }), m)
 		if tc.refuses {
 			assert.Regexp(t, "may belong to another host.*lacks the address of", err, name)
 			assert.False(t, member.Retryable(err), name)

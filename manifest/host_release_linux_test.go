@@ -90,12 +90,11 @@ func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 		"voter beside 3.5":     {"3.5.37", false, false, false},
 	} {
 		warned := warningsDuring(t, func(ctx context.Context) {
-			ctx = hostfile.With(ctx, func(call *hostfile.Call) {
-				call.Voters.All = []cluster.Seen{{ID: 1, Status: cluster.Status{Version: tc.voters}}}
-				if tc.removesFirst {
-					call.RunningVoter = call.Voters.All[0]
-				}
-			})
+			first := cluster.Seen{ID: 1, Status: cluster.Status{Version: tc.voters}}
+			ctx = hostfile.With(ctx, func(call *hostfile.Call) { call.Voters.All = []cluster.Seen{first} })
+			if tc.removesFirst {
+				ctx = hostfile.With(ctx, func(call *hostfile.CheckCall) { call.RunningVoter = first })
+			}
 			assert.NoError(t, file.Check(ctx, cluster.Member{Name: joiner.Name, PeerURLs: joiner.PeerURLs, Learner: tc.learner}), name)
 		})
 		assert.Equal(t, tc.warns, strings.Contains(warned, "makes every server of 3.4 panic"), name)
@@ -107,9 +106,8 @@ func checkRestartBeside(t *testing.T, h *hostFile, peerURL string, other cluster
 	own := cluster.Seen{ID: 1, Name: "own", PeerURLs: []string{peerURL}, Status: cluster.Status{Version: "3.5.37"}}
 	start := startAlone(own.Member)
 	start.ServerVersion = version.MustParse("3.5.37")
-	ctx := hostfile.With(t.Context(), func(c *hostfile.Call) {
-		c.InRestart, c.RunningVoter, c.RemainingVoters = true, own, []cluster.Seen{{ID: other}}
-	})
+	ctx := hostfile.With(t.Context(), func(c *hostfile.Call) { c.InRestart = true })
+	ctx = hostfile.With(ctx, func(c *hostfile.CheckCall) { c.RunningVoter, c.RemainingVoters = own, []cluster.Seen{{ID: other}} })
 	return h.CheckRestart(ctx, hostfile.StartSpec(start), true)
 }
 

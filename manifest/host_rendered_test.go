@@ -181,7 +181,7 @@ func TestStaticPodStopHidesFileAndDeletesItOnlyAfterRemoval(t *testing.T) {
 		assert.Equal(t, []string{".etcd.yaml.stopped"}, names(t, dir))
 	}
 	for range 2 {
-		require.NoError(t, config.Stop(hostfile.With(t.Context(), func(c *hostfile.Call) { c.Removed = &hostfile.StartSpec{MemberID: start.MemberID} })))
+		require.NoError(t, config.Stop(hostfile.With(t.Context(), func(c *hostfile.StopCall) { c.Removed = &hostfile.StartSpec{MemberID: start.MemberID} })))
 		assert.Empty(t, names(t, dir))
 	}
 }

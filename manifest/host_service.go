@@ -24,7 +24,7 @@ func (s service) start(ctx context.Context, run func(ctx context.Context, restar
 	if err := whileLocked(ctx, s[0].path, s.writeAll); err != nil { // waits for a running stop hook
 		return err
 	}
-	if hostfile.CallOf(ctx).Previous != nil {
+	if hostfile.Of[hostfile.Call](ctx).Previous != nil {
 		// The voter has served with these files. With either marker, a boot after a failed run would apply the faulty Spec again.
 		if err := errors.Join(atomicfile.Remove(untriedName(s[0].path)), atomicfile.Remove(s.restartMarker())); err != nil {
 			return err

@@ -153,7 +153,7 @@ func TestMayAddWarnsOnlyIfQuotaIsUnsetAndAllVotersHaveLargerOne(t *testing.T) {
 			spec.Settings = map[string]string{"quota-backend-bytes": tc.own}
 		}
 		warned := warningsDuring(t, func(ctx context.Context) {
-			ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.Quotas = func(context.Context) []int64 { return tc.voters } })
+			ctx = hostfile.With(ctx, func(c *hostfile.CheckCall) { c.Quotas = func(context.Context) []int64 { return tc.voters } })
 			assert.NoError(t, spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")).MayAdd(ctx, joiner), name)
 		})
 		assert.Equal(t, tc.warns, strings.Contains(warned, "set quota-backend-bytes to 8589934592"), name)

@@ -18,7 +18,7 @@ import (
 func (run Runner) disable(unitFile string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		unit, _ := findOnHost(unitFile)
-		if hostfile.CallOf(ctx).InRestart { // systemd must start etcd after a power cut
+		if hostfile.Of[hostfile.Call](ctx).InRestart { // systemd must start etcd after a power cut
 			err := run.stopAlone(ctx, unit.Name())
 			if err == nil {
 				hostfile.ReportEnded(ctx)

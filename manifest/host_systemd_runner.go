@@ -50,7 +50,7 @@ func killedBySignal(err error) bool {
 
 // start enables and starts the unit, or restarts it if its files have changed. A member that has run
 // before is started even if the unit cannot be enabled.
-func (run Runner) start(ctx context.Context, call hostfile.Call, unit string, changed bool) error {
+func (run Runner) start(ctx context.Context, unit string, changed bool) error {
 	verb := "start"
 	if changed {
 		verb = "restart"
@@ -59,13 +59,13 @@ func (run Runner) start(ctx context.Context, call hostfile.Call, unit string, ch
 		}
 	}
 	if err := run.systemctl(ctx, "enable", unit); err != nil {
-		if !call.Resumes || ctx.Err() != nil {
+		if !hostfile.Of[hostfile.StartCall](ctx).Resumes || ctx.Err() != nil {
 			return err
 		}
 		hostfile.Advise(ctx, fmt.Errorf("etcd may stay stopped after the next boot: %w", err),
 			"correct the cause, and run systemctl enable "+unit)
 	}
-	if call.InRestart {
+	if hostfile.Of[hostfile.Call](ctx).InRestart {
 		return run.restartAlone(ctx, unit, changed)
 	}
 	return run.systemctl(ctx, verb, "--no-block", unit)

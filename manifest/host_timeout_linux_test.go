@@ -31,7 +31,7 @@ func TestEditedUnitWarnsOfDefaultStartTimeoutOnlyForLargeDatabase(t *testing.T) 
 		require.NoError(t, err)
 		for name, call := range map[string]func(context.Context){
 			"MayAdd": func(ctx context.Context) {
-				require.NoError(t, config.MayAdd(hostfile.With(ctx, func(call *hostfile.Call) { call.DBSize = tc.size }), joiner))
+				require.NoError(t, config.MayAdd(hostfile.With(ctx, func(call *hostfile.CheckCall) { call.DBSize = tc.size }), joiner))
 			},
 			"Start":     func(ctx context.Context) { require.NoError(t, config.Start(ctx, start)) },
 			"EditStart": func(ctx context.Context) { require.NoError(t, EditStart(SystemdUnit, unit, nil)(ctx, start)) },

@@ -23,7 +23,7 @@ func TestRepairableFaultRefusesSuccessionOnlyIfNoCodeOfProgramCanRepairIt(t *tes
 	refuses := func(config member.Config) bool {
 		var err error
 		warned := warningsDuring(t, func(ctx context.Context) {
-			ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.Hooks = hostfile.HooksOf(config.Start, config.Stop, config.DataDir) })
+			ctx = hostfile.With(ctx, func(c *hostfile.CheckCall) { c.Hooks = hostfile.HooksOf(config.Start, config.Stop, config.DataDir) })
 			err = config.MayAdd(beforeRemovalOf(ctx, next), next)
 		})
 		if err != nil {

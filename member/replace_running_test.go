@@ -127,7 +127,7 @@ func TestHostIsCheckedBeforeRemovalOfOneWayVoterThatRejectsCaller(t *testing.T) 
 		_, err := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) {
 			c.Rejoin = true
 			c.MayAdd = func(ctx context.Context, _ cluster.Member) error {
-				running = hostfile.CallOf(ctx).RunningVoter.ID
+				running = hostfile.Of[hostfile.CheckCall](ctx).RunningVoter.ID
 				return errors.New("the host is unfit")
 			}
 		}).Replace(ctx, 3, peerURL(3))

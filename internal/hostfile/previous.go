@@ -23,7 +23,7 @@ type Previous interface {
 // [ReportUnwritten]; nil if that hook has not called it.
 func WithUnwrittenReport(ctx context.Context) (_ context.Context, unwritten func() Previous) {
 	reported := new(atomic.Pointer[Previous]) // a hook can outlast its call
-	return With(ctx, func(c *Call) { c.unwritten = reported }), func() Previous {
+	return With(ctx, func(c *StartCall) { c.unwritten = reported }), func() Previous {
 		if files := reported.Load(); files != nil {
 			return *files
 		}
@@ -34,7 +34,7 @@ func WithUnwrittenReport(ctx context.Context) (_ context.Context, unwritten func
 // ReportUnwritten records that a ready-made Start hook has failed to write, and so has changed no file and started no server.
 // It does nothing unless ctx comes from [WithUnwrittenReport].
 func ReportUnwritten(ctx context.Context, unchanged Previous) {
-	if reported := CallOf(ctx).unwritten; reported != nil {
+	if reported := Of[StartCall](ctx).unwritten; reported != nil {
 		reported.Store(&unchanged)
 	}
 }

@@ -47,7 +47,8 @@ func TestRestartWithEtcd36ChecksRecordsOfRemovalOnlyIfOldestServerRunsEtcd35(t *
 			Name: own.Name, MemberID: own.ID, PeerURLs: own.PeerURLs, InitialCluster: "a=" + own.PeerURLs[0],
 			Restart: true, ServerVersion: version.MustParse(oldest),
 		}
-		ctx := hostfile.With(t.Context(), func(call *hostfile.Call) { call.InRestart, call.RemainingVoters = true, []cluster.Seen{other} })
+		ctx := hostfile.With(t.Context(), func(call *hostfile.Call) { call.InRestart = true })
+		ctx = hostfile.With(ctx, func(call *hostfile.CheckCall) { call.RemainingVoters = []cluster.Seen{other} })
 		err := config.HostFile.CheckRestart(ctx, hostfile.StartSpec(start), false)
 		assert.Equal(t, refused, strings.Contains(fmt.Sprint(err), "wrongly records"), "%s: %v", oldest, err)
 	}

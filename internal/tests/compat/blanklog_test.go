@@ -57,7 +57,7 @@ func writtenBlankLog(t *testing.T) []byte {
 	require.NoError(t, free.Close())
 	own := cluster.Member{ID: startedMember.ID, PeerURLs: []string{"http://" + free.Addr().String()}, Learner: true}
 	leader := callingLeader(t, own.PeerURLs[0])
-	ctx := hostfile.With(t.Context(), func(c *hostfile.Call) {
+	ctx := hostfile.With(t.Context(), func(c *hostfile.StartCall) {
 		c.NewLearner = &hostfile.NewLearner{Leader: leader.ID, Voters: []cluster.ID{leader.ID}}
 		c.NewLearner.ReadAgain = func(context.Context) (cluster.Member, error) { return own, nil }
 	})

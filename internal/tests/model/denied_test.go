@@ -47,7 +47,7 @@ func TestRejectedLoginCallsStartOnlyIfMemberIsDown(t *testing.T) {
 					started := false
 					config.Start = func(ctx context.Context, spec member.StartSpec) error {
 						started = true
-						assert.True(t, hostfile.CallOf(ctx).ClusterUnreadable)
+						assert.True(t, hostfile.Of[hostfile.StartCall](ctx).ClusterUnreadable)
 						return c.Start(ctx, spec)
 					}
 					err := call(within(t, time.Minute), newProgram(t, c, config))

@@ -68,12 +68,12 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 	var restarted time.Time
 	ensureSealStops := (&dataHost{Command: c, paths: layout{dir}}).watchSeal(hooks.HostFile)
 	hooks.Exited = func(ctx context.Context) *cluster.ExitError {
-		started := hostfile.CallOf(ctx).StartTime
+		started := hostfile.Of[hostfile.ExitedCall](ctx).StartTime
 		if started.IsZero() { // a join also calls the hook before the start
 			return exited(ctx)
 		}
 		if restarted.After(started) { // otherwise the hook would at once advise another restart
-			ctx = hostfile.With(ctx, func(call *hostfile.Call) { call.StartTime = restarted })
+			ctx = hostfile.With(ctx, func(call *hostfile.ExitedCall) { call.StartTime = restarted })
 		}
 		ensureSealStops(ctx)
 		exit := exited(ctx)

@@ -56,7 +56,7 @@ func (h *podHost) watchStart(t *testing.T, change func()) {
 			if time.Since(began) == podStartsWithin-time.Second {
 				change()
 			}
-			hooks.Exited(hostfile.With(t.Context(), func(call *hostfile.Call) { call.StartTime = began }))
+			hooks.Exited(hostfile.With(t.Context(), func(call *hostfile.ExitedCall) { call.StartTime = began }))
 		}
 	})
 }
@@ -102,10 +102,10 @@ func TestRestartedKubeletGetsTimeBeforeNextWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var waited time.Duration
 		hooks := h.WatchPodStart(member.Config{DataDir: h.paths.DataDir, Exited: func(ctx context.Context) *cluster.ExitError {
-			waited = time.Since(hostfile.CallOf(ctx).StartTime)
+			waited = time.Since(hostfile.Of[hostfile.ExitedCall](ctx).StartTime)
 			return nil
 		}})
-		ctx := hostfile.With(t.Context(), func(call *hostfile.Call) { call.StartTime = time.Now() })
+		ctx := hostfile.With(t.Context(), func(call *hostfile.ExitedCall) { call.StartTime = time.Now() })
 		for _, pause := range []time.Duration{time.Minute, time.Second} {
 			time.Sleep(pause)
 			hooks.Exited(ctx)
