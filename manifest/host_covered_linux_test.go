@@ -203,7 +203,7 @@ func TestNewerCopyBelowMountIsKeptWheneverContextEnds(t *testing.T) {
 	v.writeOlderData()
 	for calls, interrupted := 0, true; interrupted; calls++ {
 		ctx := &endingContext{t.Context(), calls}
-		_, _ = archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)) // the result depends on the moment
+		_ = archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)) // the result depends on the moment
 		require.ErrorContains(t, checkNoNewerCovered(t.Context(), v.spec.dataDir(), v.start.MemberID), "hides a newer copy", calls)
 		interrupted = ctx.callsLeft < 0
 	}
@@ -257,9 +257,7 @@ func TestJoinKeepsDataThatMountStillShows(t *testing.T) {
 		}
 		defer func() { assert.NoError(t, syscall.Unmount(lower, 0)) }()
 		warned := warningsDuring(t, func(ctx context.Context) {
-			doubts, err := archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start))
-			require.NoError(t, err)
-			hostfile.Warn(ctx, doubts)
+			require.NoError(t, archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)))
 		})
 		assert.Empty(t, warned)
 	})
@@ -279,8 +277,7 @@ func TestOnlyLogBelowMountOfWALDiskIsArchived(t *testing.T) {
 	defer lockDatabase(t, v.spec)()
 
 	require.NoError(t, checkNoNewerCovered(t.Context(), v.spec.dataDir(), v.start.MemberID))
-	_, err := archiveCovered(t.Context(), v.spec.dataDir(), memberOf(v.start))
-	require.NoError(t, err)
+	require.NoError(t, archiveCovered(t.Context(), v.spec.dataDir(), memberOf(v.start)))
 	assert.Equal(t, cluster.DataMember, kind(t, v.spec.dataDir()))
 	unmount()
 	assert.NoDirExists(t, v.spec.WALDir)
@@ -301,17 +298,20 @@ func TestJoinFailsOnlyIfVoterRunsWithoutDiskOfFstab(t *testing.T) {
 	_, err = v.join()
 	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
 	require.ErrorContains(t, err, "runs without the disk that /etc/fstab mounts at "+v.point)
-	require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), cluster.Member{ID: 1}), "the data of another member")
+	check := func(m cluster.Member) error {
+		return new(hostFile).checkDiskIsMounted(t.Context(), hookCall{next: hostSettings{spec: v.spec}, member: m})
+	}
+	require.NoError(t, check(cluster.Member{ID: 1}), "the data of another member")
 
 	unmount := v.mount(v.point) // as for ReadWritePaths=
-	require.ErrorContains(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), memberOf(v.start)), "runs without the disk")
+	require.ErrorContains(t, check(memberOf(v.start)), "runs without the disk")
 	unmount()
 
 	for _, point := range []string{v.point, v.spec.DataDir} { // a container has only the second
 		v.point = point
 		unmount := v.mount("")
 		v.writeCurrentData()
-		require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), memberOf(v.start)), point)
+		require.NoError(t, check(memberOf(v.start)), point)
 		unmount()
 	}
 }

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -22,18 +23,25 @@ func (h *hostFile) unforceBeforeStart(ctx context.Context, c hookCall) error {
 	if !c.joinsVoter() {
 		return nil
 	}
-	forced := h.Audit()
-	if forced == nil {
+	if h.Audit() == nil {
 		_ = h.supervisor.write(ctx, nil) // systemd may still have the setting after an interrupted call; the seal reports an error
 		return nil
 	}
-	switch now, found := h.settingsOf(ctx, c.start); {
-	case !found:
+	if _, found := h.settingsOf(ctx, c.start); !found {
 		return nil
-	case h.form == StaticPod && h.current() == h.path && !unlocked(now.dataDir().database()): // the pod may run, and would be restarted
-		return forced
+	}
+	if err := cmp.Or(h.judge(ctx, ofForcedPod, c)...); err != nil {
+		return err
 	}
 	return h.unforce(ctx)
+}
+
+// checkPodIsUnforced finds that setting in a pod that may be running, because the kubelet restarts a changed pod.
+func (h *hostFile) checkPodIsUnforced(ctx context.Context, c hookCall) error {
+	if now, _ := h.settingsOf(ctx, c.start); h.current() != h.path || unlocked(now.dataDir().database()) {
+		return nil
+	}
+	return h.Audit()
 }
 
 // unforce deletes that setting, and warns of the deletion. It returns an error only if the files are changed, but the

@@ -16,9 +16,9 @@ import (
 const logCountsFor = time.Minute
 
 // checkLogIsComplete finds that the running server of a Restart could not start again after its stop.
-func (h *hostFile) checkLogIsComplete(ctx context.Context, c hookCall) error {
-	isStopped := c.stake != noVote // etcd then verifies the log itself
-	if passed := h.logPassed.Load(); isStopped || passed != nil && time.Since(*passed) < logCountsFor {
+// The server of a stopped voter verifies the log itself.
+func (h *hostFile) checkLogIsComplete(ctx context.Context, _ hookCall) error {
+	if passed := h.logPassed.Load(); passed != nil && time.Since(*passed) < logCountsFor {
 		return nil
 	}
 	err := datadir.Dir(h.data).CheckLog(ctx)

@@ -12,11 +12,8 @@ import (
 func (c hookCall) quorumNeedsAdd() bool { return c.BesideNeededVoter != nil && !c.InMemory }
 
 // checkNeededVoterListens finds a listen address that is missing, or that stays occupied. The start ends the server that
-// the supervisor runs now, such as that of Debian's package, so its ports count as free.
+// the supervisor runs now, such as that of Debian's package, so its ports count as free. checkAddresses covers the successor of a running voter.
 func (h *hostFile) checkNeededVoterListens(ctx context.Context, c hookCall) error {
-	if !c.quorumNeedsAdd() || c.RunningVoter.ID != 0 { // checkAddresses covers the successor of a running voter
-		return nil
-	}
 	var former []portcheck.Server
 	for _, now := range h.supervised() {
 		if now.known() {
@@ -32,7 +29,7 @@ func (h *hostFile) checkNeededVoterListens(ctx context.Context, c hookCall) erro
 // checkNeededVoterTrust finds a voter that rejects the new peer certificate, or whose own the new server would reject.
 func (h *hostFile) checkNeededVoterTrust(ctx context.Context, c hookCall) error {
 	isSuccessor := c.RunningVoter.ID != 0 && c.Unwrapped // checkTrust covers it
-	if !c.quorumNeedsAdd() || isSuccessor || h.supervisor.launch(c.next).mayWriteFiles {
+	if isSuccessor || h.supervisor.launch(c.next).mayWriteFiles {
 		return nil
 	}
 	return c.next.ports().CheckPeerTrust(ctx, c.BesideNeededVoter)

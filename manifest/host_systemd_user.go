@@ -22,9 +22,6 @@ var ownedDirs = map[string]string{"RuntimeDirectory": "/run", "StateDirectory": 
 // checkReadsKeys finds a key that etcd's user certainly cannot read. This program often runs as root, so its own read shows nothing.
 // It misses a key that the file's group can read, a data directory that the user cannot create, and the rights of a pod's user.
 func (h *hostFile) checkReadsKeys(_ context.Context, c hookCall) (found error) {
-	if c.RunningVoter.ID == 0 {
-		return nil
-	}
 	name := h.supervisor.launch(c.next).user
 	uid, _, _ := Unit{User: name}.owner() // systemd may know a user that this program cannot look up
 	for _, key := range c.next.keysInUse() {
