@@ -5,8 +5,8 @@ import (
 	"crypto"
 	"crypto/ed25519"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,6 +19,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/certs"
 )
 
 // warningsDuring returns the warnings that a hook emits.
@@ -93,13 +94,9 @@ func selfSignedWith(t *testing.T, private crypto.Signer, address string, validFo
 	t.Helper()
 	template := &x509.Certificate{NotBefore: time.Now().Add(-48 * time.Hour), NotAfter: time.Now().Add(validFor), IPAddresses: []net.IP{net.ParseIP(address)}}
 	template.ExtKeyUsage = usages
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
+	pair, err := certs.IssueFor(private, template, tls.Certificate{})
 	require.NoError(t, err)
-	key, err := x509.MarshalPKCS8PrivateKey(private)
-	require.NoError(t, err)
-	dir := dirWithFiles(t, map[string][]byte{
-		"cert": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), "key": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
-	})
+	dir := dirWithFiles(t, map[string][]byte{"cert": pair.CertPEM, "key": pair.KeyPEM})
 	return TLS{CertFile: dir + "/cert", KeyFile: dir + "/key", TrustedCAFile: dir + "/cert"}
 }
 

@@ -1,18 +1,16 @@
 package hosts_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"net"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/certs"
 )
 
 // The paths are kubeadm's. One certificate serves for both ports and for clients.
@@ -48,21 +46,10 @@ func (a *authority) issue(address string) keyPair {
 }
 
 func (a *authority) sign(template *x509.Certificate) keyPair {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(a.t, err)
-	parent, parentKey := a.signer.Leaf, a.signer.PrivateKey
-	if template.IsCA {
-		parent, parentKey = template, key
-	}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
-	certDER, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), parentKey)
+	pair, err := certs.Issue(template, a.signer)
 	require.NoError(a.t, err)
-	keyDER, err := x509.MarshalECPrivateKey(key)
-	require.NoError(a.t, err)
-	return keyPair{
-		cert: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER})),
-		key:  string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER})),
-	}
+	return keyPair{cert: string(pair.CertPEM), key: string(pair.KeyPEM)}
 }
 
 func (a *authority) parse(p keyPair) tls.Certificate {

@@ -1,12 +1,8 @@
 package network_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
 	"net"
 	"os"
@@ -15,13 +11,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/certs"
 )
 
 // authority is a root or intermediate CA.
 type authority struct {
 	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	pair certs.Pair
 }
 
 func newAuthority(t *testing.T, name string) authority {
@@ -34,25 +31,16 @@ func (ca authority) intermediate(name string, change func(*x509.Certificate)) au
 }
 
 func (ca authority) sign(template *x509.Certificate, change func(*x509.Certificate)) authority {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(ca.t, err)
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
 	if change != nil {
 		change(template)
 	}
-	if ca.cert == nil {
-		ca.cert, ca.key = template, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, key.Public(), ca.key)
+	pair, err := certs.Issue(template, ca.pair.Certificate)
 	require.NoError(ca.t, err)
-	cert, err := x509.ParseCertificate(der)
-	require.NoError(ca.t, err)
-	return authority{ca.t, cert, key}
+	return authority{ca.t, pair}
 }
 
-func (ca authority) pem() string {
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.cert.Raw}))
-}
+func (ca authority) pem() string { return string(ca.pair.CertPEM) }
 
 // issue writes FILE.crt and FILE.key for the host's name and address. chain follows the certificate.
 func (ca authority) issue(h *host, file string, change func(*x509.Certificate), chain ...authority) {
@@ -67,10 +55,8 @@ func (ca authority) issue(h *host, file string, change func(*x509.Certificate), 
 	for _, above := range chain {
 		text += above.pem()
 	}
-	key, err := x509.MarshalPKCS8PrivateKey(leaf.key)
-	require.NoError(ca.t, err)
 	h.writeFile(file+".crt", text)
-	h.writeFile(file+".key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	h.writeFile(file+".key", string(leaf.pair.KeyPEM))
 }
 
 // equip gives each host the CA file and correct certificates.

@@ -2,19 +2,16 @@ package unusual_test
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"net"
 	"os"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/certs"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -69,7 +66,7 @@ func issueOnce(files manifest.TLS, address string) error {
 // createAuthority writes the site's CA and callerFiles.
 func createAuthority() error {
 	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "site"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	if err := writeCertificate(manifest.TLS{CertFile: caFile, KeyFile: caKeyFile}, ca, nil); err != nil {
+	if err := writeCertificate(manifest.TLS{CertFile: caFile, KeyFile: caKeyFile}, ca, tls.Certificate{}); err != nil {
 		return err
 	}
 	var addresses []string // a peer port compares the certificate with the address of its client
@@ -94,22 +91,15 @@ func issue(files manifest.TLS, addresses ...string) error {
 	for _, address := range addresses {
 		leaf.IPAddresses = append(leaf.IPAddresses, net.ParseIP(address))
 	}
-	return writeCertificate(files, leaf, &ca)
+	return writeCertificate(files, leaf, ca)
 }
 
-// writeCertificate writes a new key and its certificate, which is self-signed if ca is nil.
-func writeCertificate(files manifest.TLS, template *x509.Certificate, ca *tls.Certificate) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+// writeCertificate writes a new key and its certificate, which is self-signed if ca is the zero value.
+func writeCertificate(files manifest.TLS, template *x509.Certificate, ca tls.Certificate) error {
+	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
+	pair, err := certs.Issue(template, ca)
 	if err != nil {
 		return err
 	}
-	if ca == nil {
-		ca = &tls.Certificate{Leaf: template, PrivateKey: key}
-	}
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
-	certDER, certErr := x509.CreateCertificate(rand.Reader, template, ca.Leaf, &key.PublicKey, ca.PrivateKey)
-	keyDER, keyErr := x509.MarshalECPrivateKey(key)
-	return errors.Join(certErr, keyErr,
-		os.WriteFile(files.KeyFile, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}), 0o600),
-		os.WriteFile(files.CertFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}), 0o644))
+	return errors.Join(os.WriteFile(files.KeyFile, pair.KeyPEM, 0o600), os.WriteFile(files.CertFile, pair.CertPEM, 0o644))
 }
