@@ -2,17 +2,21 @@ package manifest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	learners "github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -175,5 +179,107 @@ func TestOnlyVisiblePodOfAPIServerCountsAsBesideEtcd(t *testing.T) {
 		path := filepath.Join(dirWithFiles(t, map[string][]byte{name: []byte(pod)}), "etcd.yaml")
 		assert.Equal(t, want, editedPodAt(path, nil).BesideAPIServer(), name)
 		assert.False(t, editedAt(location{ConfigFile, path}, nil).BesideAPIServer(), name)
+	}
+}
+
+// A voter's pod is unsealed, as after "kubeadm upgrade". The program stops it and joins again.
+// The kubelet does not have the file then, so sealing costs no restart.
+func TestJoinSealsVotersPodThatEditStopHasStopped(t *testing.T) { joinAfterEditStop(t, false) }
+
+func TestJoinWithSkipSealLeavesStoppedPodUnsealed(t *testing.T) { joinAfterEditStop(t, true) }
+
+func joinAfterEditStop(t *testing.T, skipSeal bool) {
+	for name, hooksOf := range map[string]func(*testing.T, string) member.Config{
+		"ExistingPod": func(t *testing.T, path string) member.Config {
+			config, err := ExistingPod(path)
+			require.NoError(t, err)
+			return config
+		},
+		"EditStart and EditStop": func(_ *testing.T, path string) member.Config {
+			return member.Config{Start: EditStart(StaticPod, path, nil), Stop: EditStop(path)}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				spec, start := hookSpec(t), startOf(twoMembers)
+				path := filepath.Join(t.TempDir(), "etcd.yaml")
+				require.NoError(t, spec.StaticPod(path).Start(t.Context(), start))
+				withData(t, spec)
+
+				fake := clustertest.New("http://10.0.0.11:2380", "http://10.0.0.13:2380")
+				id := fake.AddRaw(cluster.Member{ID: start.MemberID, Name: start.Name, PeerURLs: start.PeerURLs, ClientURLs: []string{"http://10.0.0.12:2379"}})
+				fake.Restart(id)
+				time.Sleep(time.Minute)
+
+				config := hooksOf(t, path)
+				require.NoError(t, config.Stop(t.Context()))
+				fake.Kill(id)
+				time.Sleep(time.Minute)
+
+				var warnings []string
+				startPod := config.Start
+				config.SkipSeal = skipSeal
+				config.DataDir = fake.HostOf(id)
+				config.Start = func(ctx context.Context, s member.StartSpec) error {
+					time.AfterFunc(2*time.Second, func() { fake.Restart(id) }) // the kubelet
+					return startPod(ctx, s)
+				}
+				config.Observe = func(e member.Event) {
+					if e.Kind == member.Warned {
+						warnings = append(warnings, e.Text)
+					}
+				}
+				joiner, err := learners.NewJoiner(fake, start.Name, config)
+				require.NoError(t, err)
+				_, err = joiner.Join(t.Context(), start.PeerURLs[0])
+				require.NoError(t, err)
+
+				now, err := location{StaticPod, path}.load()
+				require.NoError(t, err)
+				assert.Equal(t, !skipSeal, now.isSealed(), strings.Join(warnings, "\n"))
+			})
+		})
+	}
+}
+
+const unsealedVariables = "Environment=ETCD_INITIAL_ADVERTISE_PEER_URLS=" + sealedURL + " ETCD_NAME=cp-2 ETCD_INITIAL_CLUSTER=" + twoMembers + "\n"
+
+// sealUnit seals the unit of a running voter, like a new process.
+func sealUnit(t *testing.T, unit string, fake *systemctl) error {
+	t.Helper()
+	withData(t, Spec{DataDir: filepath.Dir(unit) + "/data"})
+	config, err := ExistingUnit(t.Context(), unit, fake.run)
+	require.NoError(t, err)
+	return config.HostFile.Seal(t.Context(), cluster.Member{ID: voter.MemberID, PeerURLs: []string{sealedURL}}, hostfile.KeepRunning)
+}
+
+func TestUnitWithMissingEnvironmentFileIsSealedWithoutRestart(t *testing.T) {
+	unit, fake := unitWithFiles(t, map[string]string{"sample.service": packagedUnit + unsealedVariables}), &systemctl{}
+	require.NoError(t, sealUnit(t, unit, fake))
+	now, err := editedUnit{unit}.load()
+	require.NoError(t, err)
+	assert.True(t, now.isSealed())
+	assert.Equal(t, []string{"systemctl daemon-reload"}, fake.calls)
+	assert.Equal(t, fileMode, mode(t, filepath.Dir(unit)+"/sample"))
+}
+
+func TestUnitWithMissingEnvironmentDirectoryIsReportedAsUnsealed(t *testing.T) {
+	unit := unitWithFiles(t, map[string]string{"sample.service": packagedUnit + unsealedVariables + "EnvironmentFile=-DIR/missing/env\n"})
+	require.ErrorContains(t, sealUnit(t, unit, &systemctl{}), "missing/env is not sealed")
+}
+
+// A failed daemon-reload leaves the same files as a crash before it.
+func TestSealInterruptedBeforeReloadIsReloadedOnceByNextCall(t *testing.T) {
+	unit := unitWithFiles(t, map[string]string{"sample.service": "[Service]\nExecStart=DIR/etcd --data-dir=DIR/data\n" + unsealedVariables})
+	broken, fake := &systemctl{err: errors.New("no bus")}, &systemctl{}
+	require.ErrorIs(t, sealUnit(t, unit, broken), broken.err)
+	now, err := editedUnit{unit}.load()
+	require.NoError(t, err)
+	require.True(t, now.isSealed(), "the file is sealed, but systemd still has the old unit")
+
+	for _, want := range [][]string{{"systemctl daemon-reload"}, nil} {
+		require.NoError(t, sealUnit(t, unit, fake))
+		assert.Equal(t, want, fake.takeCalls())
+		assert.NoFileExists(t, hiddenName(unit, "reload"))
 	}
 }

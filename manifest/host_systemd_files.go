@@ -4,16 +4,23 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"os/user"
 	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -199,4 +206,246 @@ func checkOverrides(unitFile string, rendered, merged Spec) (faults Faults, doub
 		}
 	}
 	return faults, doubts
+}
+
+// checkProgramAndOwner returns an error if this host lacks the program, the user or the group of u. The program counts
+// only with the default Runner, because another Runner may start etcd in another way, as in a test.
+func (u Unit) checkProgramAndOwner(run Runner) error {
+	if _, err := exec.LookPath(cmp.Or(u.Program, defaultProgram)); err != nil && run.isDefault() {
+		return err
+	}
+	_, _, err := u.owner()
+	return err
+}
+
+// createDataDirs creates the missing directories in which etcd writes, for the unit's user. etcd
+// creates WALDir by a rename, so it needs the parent. A failure is a warning, because a drop-in
+// may create the user or the directory.
+func (s Spec) createDataDirs(ctx context.Context) {
+	d := s.dataDir()
+	walParent := filepath.Dir(filepath.Clean(d.WALDir))
+	dirs := filter([]string{filepath.Clean(d.Dir), walParent}, filepath.IsAbs)
+	slices.Sort(dirs) // the outer one first, because a missing parent is created for this program's user
+	for _, dir := range dirs {
+		if err := s.Unit.createDir(dir); err != nil {
+			hostfile.Warnf(ctx, "cannot create %s for etcd: %w", dir, err)
+		}
+	}
+}
+
+// createDir creates a private directory, unless it exists. It renames a finished directory, so that
+// a crash leaves none with the wrong owner.
+func (u Unit) createDir(dir string) error {
+	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	uid, gid, err := u.owner()
+	if err != nil {
+		return err
+	}
+	if err := createPublicDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	temporary, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir))
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temporary) //nolint:errcheck // it is gone after the rename
+	if err := os.Lchown(temporary, uid, gid); err != nil {
+		return err
+	}
+	if err := os.Rename(temporary, dir); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(dir))
+}
+
+// createPublicDir creates dir and its missing parents with mode 0755, regardless of the umask,
+// because etcd's user must pass through them.
+func createPublicDir(dir string) error {
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) || parent == dir {
+		return err
+	}
+	if err := createPublicDir(parent); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return errors.Join(os.Chmod(dir, 0o755), atomicfile.SyncDir(parent))
+}
+
+// owner returns the IDs of User and Group, which may be names or numbers; -1 for an unset one.
+func (u Unit) owner() (uid, gid int, err error) {
+	userID, groupID := cmp.Or(u.User, "-1"), cmp.Or(u.Group, "-1")
+	if found, err := user.Lookup(u.User); err == nil {
+		userID, groupID = found.Uid, cmp.Or(u.Group, found.Gid)
+	}
+	if found, err := user.LookupGroup(u.Group); err == nil {
+		groupID = found.Gid
+	}
+	if uid, err = strconv.Atoi(userID); err != nil {
+		return 0, 0, fmt.Errorf("this host has no user %s (Unit.User)", u.User)
+	}
+	if gid, err = strconv.Atoi(groupID); err != nil {
+		return 0, 0, fmt.Errorf("this host has no group %s (Unit.Group)", u.Group)
+	}
+	return uid, gid, nil
+}
+
+// firstMissing returns the outermost missing directory of path, or path if its directory exists.
+func firstMissing(path string) string {
+	if _, err := os.Stat(filepath.Dir(path)); errors.Is(err, os.ErrNotExist) && filepath.Dir(path) != path {
+		return firstMissing(filepath.Dir(path))
+	}
+	return path
+}
+
+// A hostView is the host's own file system, with the mounts that a unit may add.
+type hostView struct{ spec Spec }
+
+func (v hostView) onHost(p string) (_ string, found bool) {
+	onHost, err := v.spec.view.OnHost(p)
+	if err != nil {
+		return p, false
+	}
+	return onHost, true
+}
+
+func (v hostView) dataDir() DataDir {
+	d, _ := dataDirOnHost(v.spec.view, DataDir{Dir: v.spec.DataDir, WALDir: v.spec.WALDir}) // hiddenData reports this error
+	return d
+}
+
+func (v hostView) knowsDataDir() bool        { return v.dataDir().Dir != "" }
+func (v hostView) account() Unit             { return v.spec.Unit }
+func (hostView) isVariable(string) bool      { return false }
+func (hostView) unknownFlags() []string      { return nil }
+func (hostView) checkFilesAreMounted() error { return nil }
+
+func (v hostView) checkMounts() error {
+	if d := v.spec.dataDir(); d.Dir != "" && discardsData(v.spec.view, d) {
+		return reason.Advise(fmt.Errorf("etcd would lose its data at each stop, because its unit makes %s temporary", d.Dir), hiddenDataAdvice)
+	}
+	return nil
+}
+
+// viewOfUnit returns the view of this host's unit at unitFile, as if planned were written. It is nil
+// for an unreadable unit, which the hooks report.
+func viewOfUnit(unitFile string, planned service) *systemd.View {
+	root := plannedFS{os.DirFS("/"), planned}
+	u, _ := openUnit(root, systemd.Find(root, hostPath(unitFile))) // a fault in the variables or the command leaves the view valid
+	if u == nil {
+		return nil
+	}
+	return u.view
+}
+
+// inUnit returns s with the view that the drop-ins give to its rendered unit at unitFile.
+func (s Spec) inUnit(unitFile string) Spec {
+	unit, _ := s.UnitFile() // the hooks report this error
+	root := plannedFS{os.DirFS("/"), service{{hostPath(unitFile), unit, unitMode}}}
+	s.view, s.workDir = nil, ""
+	if u, _ := openUnit(root, systemd.Find(root, hostPath(unitFile))); u != nil { // as in viewOfUnit
+		s.view = u.view
+		s.workDir, _ = u.service.Absolute(".")
+	}
+	return s
+}
+
+// dataDirOfUnit returns the data directory with the host's paths. Relative paths begin at the unit's working directory.
+func (s Spec) dataDirOfUnit() (DataDir, error) {
+	d := s.dataDir()
+	d.Dir, d.WALDir = s.inWorkDir(d.Dir), s.inWorkDir(d.WALDir)
+	return dataDirOnHost(s.view, d)
+}
+
+// inWorkDir makes a relative path absolute if the unit's working directory is known.
+func (s Spec) inWorkDir(dir string) string {
+	if s.workDir == "" || dir == "" || path.IsAbs(dir) {
+		return dir
+	}
+	return path.Join(s.workDir, dir)
+}
+
+// hiddenData returns the reason why the unit hides the data from this program; nil if it is visible.
+func (s Spec) hiddenData() error {
+	_, err := s.dataDirOfUnit()
+	return err
+}
+
+const hiddenDataAdvice = "keep the data in one directory of the host, for example with StateDirectory="
+
+// hiddenDataMismatches returns the warning for hidden data. A join works without access to the data.
+func (s Spec) hiddenDataMismatches() []error {
+	if err := s.hiddenData(); err != nil {
+		err = reason.Advise(fmt.Errorf("etcd's data cannot be checked or archived: %w", err), hiddenDataAdvice)
+		return []error{finding.Doubt(err)}
+	}
+	return nil
+}
+
+// checkFounderSeesData refuses a founding with hidden data, because that data may hold a cluster already.
+func (s Spec) checkFounderSeesData() error {
+	if err := s.hiddenData(); err != nil {
+		return reason.Advise(fmt.Errorf("cannot check whether this host has data: %w. No cluster was founded", err), hiddenDataAdvice)
+	}
+	return nil
+}
+
+// version returns the release of the program that the unit starts.
+func (e editedUnit) version(ctx context.Context) (version.Version, error) {
+	u, _, err := e.scan(nil)
+	if err != nil {
+		return version.Version{}, err
+	}
+	program, err := u.programOnHost()
+	if err != nil {
+		return version.Version{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, versionWithin)
+	defer cancel()
+	return (&Process{Program: program}).Version(ctx)
+}
+
+// programOnHost returns the host's path of the program that the unit starts.
+func (u *unitScan) programOnHost() (string, error) {
+	program, err := u.view.OnHost(u.command[0].Text)
+	if err != nil {
+		return "", err
+	}
+	if root := u.service.OwnRoot().Text; root != "" && !path.IsAbs(program) {
+		return "", fmt.Errorf("only systemd can look up %s in %s", program, root)
+	}
+	return program, nil
+}
+
+// dataDirOnHost returns etcd's data directory d with the host's paths. After an error the result is zero.
+func dataDirOnHost(v *systemd.View, d DataDir) (onHost DataDir, err error) {
+	if v == nil || d.Dir == "" {
+		return d, nil
+	}
+	if onHost.Dir, err = v.OnHost(d.Dir); err != nil {
+		return DataDir{}, err
+	}
+	if onHost.WALDir, err = v.OnHost(d.WALDir); err != nil {
+		return DataDir{}, err
+	}
+	for _, part := range []string{"member/wal", "member/snap/db"} {
+		actual, err := v.OnHost(path.Join(d.Dir, part))
+		if err != nil {
+			return DataDir{}, err
+		}
+		if len(actual) <= fspath.MaxLength && !v.SameOnHost(actual, path.Join(onHost.Dir, part)) {
+			return DataDir{}, fmt.Errorf("the host has no directory with all of %s, because the unit takes %s from %s", d.Dir, part, actual)
+		}
+	}
+	return onHost, nil
+}
+
+// discardsData reports whether a stop of the service deletes both the log and the database of etcd's data directory d.
+func discardsData(v *systemd.View, d DataDir) bool {
+	wal := cmp.Or(d.WALDir, path.Join(d.Dir, "member/wal"))
+	return v.IsTemporary(wal) && v.IsTemporary(path.Join(d.Dir, "member/snap/db"))
 }

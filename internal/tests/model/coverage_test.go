@@ -69,7 +69,7 @@ var coveredElsewhere = []struct {
 	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow|Stalled)$`), // these need other input, or are rare
 		"internal/tests/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: Reverted$`), // it needs the files of the ready-made hooks
-		"manifest/host_previous_linux_test.go", "TestRestartReturnsToPreviousImageAndSettingsOfPod"},
+		"manifest/host_revert_linux_test.go", "TestRestartReturnsToPreviousImageAndSettingsOfPod"},
 	{regexp.MustCompile(`^reason: Canceled$`), // a killed process reports nothing
 		"internal/tests/scenario/ended_test.go", "TestJoinSendsNoAddAfterContextIsCancelled"},
 	{regexp.MustCompile(`^cell: a learner that never ran; data: (another member's|damaged)$`),
