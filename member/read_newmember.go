@@ -4,15 +4,113 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/internal/sockets"
 )
+
+// The following code makes the requests that keep a new voter from stopping the cluster's writes. They run beside other
+// requests, so that they delay no healthy join.
+
+// prepareBesideVoters is preparer.run. Before the add of a voter, it also checks the voters that the larger quorum needs.
+func (op *operation) prepareBesideVoters(ctx context.Context, d *decision, retry bool) (ready bool, w *wait, err error) {
+	if d.act.Do != DoAddVoter {
+		return op.prepare.run(ctx, d.facts, d.act, retry)
+	}
+	var behind []cluster.Seen
+	var wg sync.WaitGroup
+	wg.Go(func() { behind = op.ask.BehindForAdd(ctx, d.facts.Snapshot) })
+	ready, w, err = op.prepare.run(ctx, d.facts, d.act, retry)
+	wg.Wait()
+	last := decide.ConfirmVoterAdd(d.facts, d.act, behind)
+	if !ready || last.Do != DoWait || ctx.Err() != nil { // send reports a cancellation
+		return ready, w, err
+	}
+	op.write.last = attempt{d.act, unaccepted} // the next attempt repeats no event
+	op.wait.decided.Rules = last.Rules
+	return false, op.wait.because(last.Member, last.Why, afterError), nil
+}
+
+// servesWithQuota returns an error unless the joined voter serves clients. It also completes c.Progress.Quota.
+func (r *reader) servesWithQuota(ctx context.Context, c *decide.Case, own cluster.Seen) error {
+	r.report.warn(decide.VoterQuotaWarning(*c, own))
+	c.Progress.Quota = cmp.Or(c.Progress.Quota, r.server.Quota())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if decide.NeedsVoterQuota(*c, own) {
+		wg.Go(func() {
+			// Without metrics, the status still shows a NOSPACE alarm.
+			_ = r.ask.Persist(ctx, ask.MetricsPortOf(own.Target), func(ctx context.Context) error {
+				metrics, err := r.ask.Metrics(ctx, own.Target)
+				c.Progress.Quota = metrics.Quota
+				return err
+			})
+		})
+	}
+	return r.ask.Serves(ctx, c.Snapshot, own, r.readLimit())
+}
+
+// exposureCheck is the state of the comparison between a new member's ports and those of the voters.
+type exposureCheck struct {
+	id      cluster.ID
+	began   time.Time // when the member list first showed its client URLs
+	settled bool      // etcd logs each rejected connection, so a closed port is tried only once
+}
+
+// needsExposure reports whether act must pass confirmClosed. A ready-made config has compared the settings before the start.
+func (r *reader) needsExposure(c decide.Case, act decide.Act) bool {
+	return r.config.HostFile == nil && decide.NeedsExposure(c, act)
+}
+
+// confirmClosed returns act, unless the new member admits clients that the voters keep out, or that may still turn out.
+func (r *reader) confirmClosed(ctx context.Context, c decide.Case, act decide.Act) decide.Act {
+	own, _ := c.Own()
+	if r.exposure.id != own.ID || !own.Started() {
+		r.exposure = exposureCheck{id: own.ID, began: time.Now()}
+	}
+	if r.exposure.settled {
+		return act
+	}
+	voters := r.comparedVoters(c, act)
+	voters.All = slices.DeleteFunc(voters.All, func(m cluster.Seen) bool { return m.ID == own.ID })
+	exposure := r.ask.Exposure
+	if c.Stepping() && act.Do == DoPromote { // a blocking call waits in its next passes
+		exposure = r.ask.AwaitExposure
+	}
+	found := exposure(ctx, c, own, voters)
+	r.exposure.settled = found.Settled
+	return decide.ConfirmClosed(c, act, found, time.Since(r.exposure.began))
+}
+
+// comparedVoters returns the voters whose ports set the standard for the new member, including one that it replaces.
+func (s *scope) comparedVoters(c decide.Case, act decide.Act) openport.Voters {
+	voters := openport.Voters{All: c.Snapshot.Voters(), Leaving: act.Removal().ID}
+	if _, listed := c.Snapshot.ByID(s.formerVoter.ID); s.formerVoter.ID != 0 && !listed {
+		voters.All = append(voters.All, s.formerVoter)
+		voters.Leaving = s.formerVoter.ID
+	}
+	return voters
+}
+
+// votersBesideRunning returns the voters with which a Join compares the ports of id, a member that responds; zero if
+// there is nothing to compare. A new member has been compared before its start, and a Restart may force a change.
+func (s *scope) votersBesideRunning(c decide.Case, id cluster.ID) openport.Voters {
+	voters := c.Snapshot.Voters()
+	if s.verb != VerbJoin || c.Entry.Newcomer || len(voters) < 2 || carry.Get(s.ask.Reach).InMemory {
+		return openport.Voters{}
+	}
+	return openport.Voters{All: voters, Leaving: id}
+}
 
 // A portState says how far a request of this host gets on a peer port. A larger value is better.
 type portState int
