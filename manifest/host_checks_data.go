@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -31,28 +30,6 @@ func (*hostFile) checkCovered(ctx context.Context, c hookCall) error {
 		return fault
 	})
 	return finding.All(doubts, faults)
-}
-
-// archiveCovered archives the obsolete data that a mount hides from m, a member that responds.
-func archiveCovered(ctx context.Context, visible DataDir, m cluster.Member) error {
-	failed := datadir.Dir(visible).VisitCovered(func(c datadir.Covered) error {
-		if obsolete, _, _ := isObsolete(ctx, c, visible, m); !obsolete { // checkCovered reports why
-			return ctx.Err()
-		}
-		switch err := c.Archive(); {
-		case errors.Is(err, syscall.EROFS): // etcd cannot start there either
-		case err != nil:
-			return reason.Advise(fmt.Errorf("etcd would start on old data if the mount at %s is late, and that data cannot be archived: %w", c.Mount, err),
-				keepBothCopies)
-		default:
-			hostfile.Warnf(ctx, "the old data below the mount at %s was archived there, because etcd would start on it if that mount is late", c.Mount)
-		}
-		return nil
-	})
-	if failed != nil {
-		return reason.Within(hostfile.ErrUnsafeStart, failed)
-	}
-	return nil
 }
 
 // isObsolete reports whether m needs none of the hidden data. It returns a fault for a copy of m's data that is in use or newer.

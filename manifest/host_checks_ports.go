@@ -179,7 +179,7 @@ func (h *hostFile) checkKeepsTLS(_ context.Context, c hookCall) error {
 // checkDropsNone returns an error if dropped names a setting of the hooks' current file that Spec.Without lacks.
 // It accepts the return from settings with which the voter has never served to those of a replaced file.
 func (h *hostFile) checkDropsNone(c hookCall, dropped func(hostSettings) []string) error {
-	if !c.next.known() || !h.rendered.writtenByHooks() { // checkKeepsSettings guards the file of another tool
+	if !c.next.known() {
 		return nil
 	}
 	unintended := func(now hostSettings) []string {

@@ -137,9 +137,8 @@ func (h *hostFile) checkNeededVoterListens(ctx context.Context, c hookCall) erro
 }
 
 // checkNeededVoterTrust finds a voter that rejects the new peer certificate, or whose own the new server would reject.
-func (h *hostFile) checkNeededVoterTrust(ctx context.Context, c hookCall) error {
-	isSuccessor := c.RunningVoter.ID != 0 && c.Unwrapped // checkTrust covers it
-	if isSuccessor || h.supervisor.launch(c.next).mayWriteFiles {
+func (*hostFile) checkNeededVoterTrust(ctx context.Context, c hookCall) error {
+	if isSuccessor := c.RunningVoter.ID != 0 && c.Unwrapped; isSuccessor { // checkTrust covers it
 		return nil
 	}
 	return c.next.ports().CheckPeerTrust(ctx, c.BesideNeededVoter)

@@ -43,6 +43,10 @@ var (
 	specFiles   = condition{"a Spec", func(h *hostFile, _ hookCall) bool { return h.rendered != nil }}
 	editedFiles = condition{"existing files", func(h *hostFile, _ hookCall) bool { return h.rendered == nil }}
 	staticPod   = condition{"a pod", func(h *hostFile, _ hookCall) bool { return h.form == StaticPod }}
+	// checkKeepsSettings guards the files of another tool.
+	ownFiles = condition{"files that the hooks have written from a Spec", func(h *hostFile, _ hookCall) bool {
+		return h.rendered != nil && h.rendered.writtenByHooks()
+	}}
 	// A join checks a member that has data only if it uses an existing unit or pod, or gets its first file from a Spec, as in a takeover.
 	newSettings = condition{"settings that are new to the hooks", func(h *hostFile, c hookCall) bool {
 		return !c.start.Restart || h.rendered == nil || !h.Starts(c.member.PeerURLs)
@@ -51,7 +55,11 @@ var (
 	finalTLSFiles = condition{"TLS files that no other code can still write", func(h *hostFile, c hookCall) bool {
 		return c.InRestart || c.Unwrapped && !h.supervisor.launch(c.next).mayWriteFiles
 	}}
+	directStart = condition{"a supervisor that runs no other code before etcd", func(h *hostFile, c hookCall) bool {
+		return !h.supervisor.launch(c.next).mayWriteFiles
+	}}
 
+	aFounding      = ofCall("a founding", func(c hookCall) bool { return c.founding != nil })
 	aLearner       = ofCall("a learner", func(c hookCall) bool { return c.member.Learner })
 	aVoter         = ofCall("a voter", func(c hookCall) bool { return !c.member.Learner })
 	joiningVoter   = ofCall("a voter that a join starts", hookCall.joinsVoter)
@@ -104,17 +112,17 @@ var (
 // hostChecks decides which check of the host runs on which occasion, and whether it refuses. checks.md is generated from it.
 var hostChecks = map[step][]hostCheck{
 	ofFounder: {
-		{"the unit hides the data, which may hold a cluster already", always, cells{atFound: neededVoter},
+		{"the unit hides the data, which may hold a cluster already", only{aFounding}, cells{atFound: neededVoter},
 			func(_ *hostFile, _ context.Context, c hookCall) error { return c.next.spec.checkFounderSeesData() }},
 	},
 	ofNewCluster: {
-		{"a join of this host is unfinished", always, cells{atFound: neededVoter},
+		{"a join of this host is unfinished", only{aFounding}, cells{atFound: neededVoter},
 			func(_ *hostFile, ctx context.Context, c hookCall) error { return c.founding.checkNoPendingJoin(ctx) }},
-		{"a host of Founding.Known responds, or rejects the client", always, cells{atFound: neededVoter},
+		{"a host of Founding.Known responds, or rejects the client", only{aFounding}, cells{atFound: neededVoter},
 			func(_ *hostFile, ctx context.Context, c hookCall) error { return c.founding.checkNoClusterExists(ctx) }},
 	},
 	ofFounderData: {
-		{"the founder's data lacks its restored database, or the release cannot read it", always, cells{atFound: neededVoter},
+		{"the founder's data lacks its restored database, or the release cannot read it", only{aFounding}, cells{atFound: neededVoter},
 			func(_ *hostFile, ctx context.Context, c hookCall) error {
 				return checkFounderData(ctx, *c.config, c.start)
 			}},
@@ -195,9 +203,9 @@ var hostChecks = map[step][]hostCheck{
 		{"a listener would admit clients that the voters keep out", always, cells{atAdd: neededVoter, atPreview: warns, atRestart: noVote}, (*hostFile).checkOpenPorts},
 		{"the same, at a start", only{newSettings}, cells{atStart: spareVoter}, (*hostFile).checkOpenPorts},
 		{"a stopped voter would lose TLS or a CA that Spec.Without does not name",
-			only{specFiles, stoppedVoter, noReturn}, cells{atRestart: neededVoter}, (*hostFile).checkKeepsTLS},
+			only{ownFiles, stoppedVoter, noReturn}, cells{atRestart: neededVoter}, (*hostFile).checkKeepsTLS},
 		{"the voter would lose an allowed name or a revocation list that Spec.Without does not name",
-			only{specFiles, noReturn}, cells{atRestart: neededVoter}, (*hostFile).checkKeepsAdmission},
+			only{ownFiles, noReturn}, cells{atRestart: neededVoter}, (*hostFile).checkKeepsAdmission},
 		{"cipher-suites lacks the suite for HTTP/2, or an https peer port has no certificate", always, beforeChange, (*hostFile).checkRunsWithTLS},
 		{"the quota is below the size of the database", always, beforeChange, (*hostFile).checkQuota},
 		{"the quota is unset, and all voters have a larger one", always, cells{atAdd: warns}, (*hostFile).checkDefaultQuota},
@@ -237,7 +245,7 @@ var hostChecks = map[step][]hostCheck{
 		{"a new voter that the quorum needs cannot listen",
 			only{neededAdd, noVoterGivenUp}, cells{atAdd: neededVoter}, (*hostFile).checkNeededVoterListens},
 		{"a new voter that the quorum needs would be rejected by a voter",
-			only{neededAdd}, cells{atAdd: neededVoter}, (*hostFile).checkNeededVoterTrust},
+			only{neededAdd, directStart}, cells{atAdd: neededVoter}, (*hostFile).checkNeededVoterTrust},
 		{"the unit's user cannot read a key with which the successor of a running voter starts",
 			only{givenUpVoter}, cells{atAdd: neededVoter, atRestart: noVote}, (*hostFile).checkReadsKeys},
 	},

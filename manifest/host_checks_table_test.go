@@ -94,10 +94,15 @@ A check refuses only a certain fault, and warns of a doubtful one:
 - The program may still repair some of those, such as a TLS file, a masked unit, or data that cannot be archived. So they only warn in a ` + "`Replace`" + `
   if the program has changed the config's ` + "`Start`" + `, stop hook or ` + "`DataDir`" + `, or has passed a ` + "`Runner`" + ` or a ` + "`run`" + ` function.
 
+If a member keeps its files, as a voter does at a boot, the checks of new files and of their addresses do not run.
+
 A check changes nothing. These refusals have no row:
 
 - A founding inspects the data to choose between a new cluster and a restart. It refuses lost, damaged and foreign data in that choice.
 - A founding tests its client's certificate after the start, because that needs the running server.
+- A rebuild checks that the files belong to its member, and that it can replace the data and listen, while it reads the installation.
+- The hook reads the member list again right before it writes a blank log, and refuses a member that has run by then.
+- A supervisor refuses in its start if an earlier child still runs with other settings, or if another unit on the data sets force-new-cluster.
 - A change can fail itself: producing or writing a file, a command of the supervisor, or archiving hidden data.
 - The stop hook checks only that the file starts the member that it must stop.
 
