@@ -38,6 +38,7 @@ func (h *hostFile) withProtectedFiles(ctx context.Context, c hookCall) (hookCall
 	if kept == "" {
 		return c, nil
 	}
+	c.former = now
 	protected := h.rendered.withSpec(spec)
 	if c.files, c.faulty = protected.filesFor(ctx, c); c.faulty == nil {
 		c.next, c.faulty = protected.preview(c.files)
@@ -61,8 +62,8 @@ func (h *hostFile) protectedSettings(ctx context.Context, c hookCall) hostSettin
 }
 
 // checkKeepsProtection finds that the Spec cannot keep the protection. Its peer URL then has http, so the quorum cannot use this voter.
-func (h *hostFile) checkKeepsProtection(ctx context.Context, c hookCall) error {
-	if c.faulty == nil && len(portcheck.OpenedPorts(h.protectedSettings(ctx, c).ports(), c.next.ports())) == 0 {
+func (*hostFile) checkKeepsProtection(_ context.Context, c hookCall) error {
+	if c.faulty == nil && len(portcheck.OpenedPorts(c.former.ports(), c.next.ports())) == 0 {
 		return nil
 	}
 	return reason.Advise(fmt.Errorf("with the requested settings, %w without a certificate", openport.Err), protectionHint)
