@@ -3,9 +3,9 @@ module github.com/etcdjoin/etcdjoin/bench
 go 1.27.0
 
 require (
-	github.com/etcdjoin/etcdjoin v0.0.0-20270110052940-db623c2fd5b6
-	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270110052940-db623c2fd5b6
-	github.com/etcdjoin/etcdjoin/manifest/podpatch v0.0.0-20270110052940-db623c2fd5b6
+	github.com/etcdjoin/etcdjoin v0.0.0-20270110072303-b15ef35c4d39
+	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270110072303-b15ef35c4d39
+	github.com/etcdjoin/etcdjoin/manifest/podpatch v0.0.0-20270110072303-b15ef35c4d39
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/etcd/api/v3 v3.7.5
 	go.etcd.io/etcd/client/pkg/v3 v3.7.5

@@ -4,9 +4,9 @@ go 1.27.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/etcdjoin/etcdjoin v0.0.0-20270110052940-db623c2fd5b6
-	github.com/etcdjoin/etcdjoin/embedded v0.0.0-20270110052940-db623c2fd5b6
-	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270110052940-db623c2fd5b6
+	github.com/etcdjoin/etcdjoin v0.0.0-20270110072303-b15ef35c4d39
+	github.com/etcdjoin/etcdjoin/embedded v0.0.0-20270110072303-b15ef35c4d39
+	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270110072303-b15ef35c4d39
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/bbolt v1.5.1
 	go.etcd.io/etcd/api/v3 v3.7.5
